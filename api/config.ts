@@ -151,6 +151,11 @@ export interface ApplyBody {
    */
   readonly grow?: { readonly endpoint?: string };
   /**
+   * Lets this apply add or remove WireGuard interfaces that Kubernetes does not run over, or change their `address`,
+   * `listenPort` or `mtu`. Requires `confirmWithin`.
+   */
+  readonly tunnel?: boolean;
+  /**
    * A duration such as `30s` or `2m`. The node rolls the change back unless the operation is confirmed within this time
    * after it is applied.
    */
@@ -164,6 +169,14 @@ export interface ApplyBody {
    * document is unchanged and bootstrap continues with them.
    */
   readonly secrets?: Readonly<Record<string, string>>;
+}
+
+/** A WireGuard interface that an apply adds, removes or recreates. */
+export interface TunnelChange {
+  readonly name: string;
+  readonly action: "add" | "remove" | "change";
+  /** The public key that the node has generated for a new interface. Absent in a dry run. */
+  readonly publicKey?: string;
 }
 
 export interface ApplyAnswer {
@@ -206,6 +219,8 @@ export interface ApplyAnswer {
   };
   /** For `grow` requests, the new endpoint. Absent if the node already uses it. */
   readonly grow?: { readonly endpoint: string };
+  /** For `tunnel` requests, the changed interfaces. Absent if there are none. */
+  readonly tunnels?: readonly TunnelChange[];
   /** The changes to the labels and taints of the node's Kubernetes Node. Absent if there are none. */
   readonly kubernetesNode?: KubernetesNodePlan;
   /** The names of the secrets that the node stored with this request. */

@@ -2,6 +2,7 @@
 import type { FieldChange } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
 import { canGrowTo, isEndpointField } from "../diff/growth.ts";
+import { isTunnelField, listTunnelChanges } from "../diff/tunnels.ts";
 
 export interface DocumentChange {
   readonly running: Document;
@@ -21,6 +22,8 @@ export function findImmutableFieldHint(field: FieldChange, change: DocumentChang
   if (field.hint !== undefined) return field.hint;
   if (isNewStorage(field))
     return "add it with `cctl disk add ADDR --file FILE`, using a document that changes nothing else";
+  if (isTunnelField(listTunnelChanges(running, proposal), path))
+    return "to add, remove or change a tunnel that Kubernetes does not run over, run the command again with --tunnel";
   const [, array] = /^raid\[([^\]]+)\]\.devices$/.exec(path) ?? [];
   if (array !== undefined)
     return `to replace a disk, run \`cctl disk replace ADDR ${array}\`; the number of disks is fixed`;

@@ -20,9 +20,8 @@ import { readOutboundPassword } from "../provision/outbound/read.ts";
 import type { AppliedConfigBaseline } from "../state/model.ts";
 import { wireguardPrivateKeyFromBytes } from "../wireguard/key.ts";
 import {
-  WIREGUARD_KEY_MODE,
   overlayKeyPathsByField,
-  NETWORKD_FILE_OWNER,
+  renderOverlayKeyFile,
   overlayPrivateKeyPath,
 } from "../wireguard/render.ts";
 import { withStoredVrrpPassword } from "./vrrp-password.ts";
@@ -194,12 +193,7 @@ const skippedSecretWarning = ({ path, source }: SecretField, { message, hint }: 
  * Generates a new WireGuard private key. The key is not rendered from the document, so its file is written directly.
  */
 function generateOverlayKey({ random }: Host, overlay: string): SecretUpdate {
-  const file = {
-    path: overlayPrivateKeyPath(overlay),
-    mode: WIREGUARD_KEY_MODE,
-    owner: NETWORKD_FILE_OWNER,
-    content: `${wireguardPrivateKeyFromBytes(random.bytes(32))}\n`,
-  };
+  const file = renderOverlayKeyFile(overlayPrivateKeyPath(overlay), `${wireguardPrivateKeyFromBytes(random.bytes(32))}\n`);
   return { usedIn: file.path, field: `wireguard[${overlay}].generateKey`, change: { new: "a new key" }, file };
 }
 

@@ -17,10 +17,7 @@ export interface ApplyPlanningContext {
 export async function planApplyFromNodeState(
   { host, state }: Pick<ApplyPlanningContext, "host" | "state">,
   baseline: AppliedConfigBaseline,
-  change: Pick<
-    ApplyPlanInput,
-    "running" | "proposal" | "acknowledgesPatch" | "isConfirmed" | "newSecrets" | "move" | "growth" | "unit"
-  >,
+  change: Omit<ApplyPlanInput, "node" | "fingerprintKey" | "replaced" | "handedOver" | "chartPresences">,
 ): Promise<ApplyPlan> {
   const handedOver = state.handover.done()?.stack;
   const input: ApplyPlanInput = {

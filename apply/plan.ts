@@ -21,11 +21,13 @@ import { describeApplyEffects, describeLockoutRisks, describeApplyRollback, list
 import { describeAddressMove } from "./move/describe.ts";
 import { addressMoveToFieldChange, type AddressMove } from "./move/plan.ts";
 import { type ClusterGrowth, describeGrowth, growthToFieldChanges } from "./grow/plan.ts";
+import { type CallerConnection, describeTunnelCutByApply } from "./tunnel/caller.ts";
+import { describeTunnelChange, type PlannedTunnelChange } from "./tunnel/plan.ts";
 import { isEquivalentK0sConfig } from "../diff/overrides.ts";
 import { formatMaskedDiff } from "../diff/files.ts";
 import { listConfigPartsForFiles } from "../render/parts.ts";
 import { listSecretFields } from "../config/secrets.ts";
-import { findFieldForOverlayKeyFile } from "../wireguard/render.ts";
+import { findFieldForOverlayKeyFile, overlayNameOfNetworkPath } from "../wireguard/render.ts";
 import { isSameJson } from "../lib/core/canonical-json.ts";
 import {
   isPasswordFieldChanged,
@@ -57,6 +59,8 @@ export interface ApplyPlanInput {
   readonly newSecrets?: readonly SecretUpdate[];
   readonly move?: AddressMove;
   readonly growth?: ClusterGrowth;
+  readonly tunnels?: readonly PlannedTunnelChange[];
+  readonly caller?: CallerConnection | undefined;
   /** The edit for new labels or taints. It includes what a move or a growth changes in the unit. */
   readonly unit?: K0sUnitEdit | undefined;
 }
@@ -113,7 +117,7 @@ export interface ApplyPlan {
 }
 
 export function planApply(input: ApplyPlanInput): ApplyPlan {
-  const { running, proposal, fingerprintKey, newSecrets = [], move, growth } = input;
+  const { running, proposal, fingerprintKey, newSecrets = [], move, growth, tunnels = [], caller } = input;
   // The fields are picked one by one because callers may pass a whole baseline, which has a `document` of its own.
   const { hostname, machineId, addresses } = input.node;
   const handedOver = input.handedOver === undefined ? {} : { handedOver: input.handedOver };
@@ -125,6 +129,7 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
     fingerprintKey,
     acknowledgesPatch: input.acknowledgesPatch === true,
     replaced: input.replaced ?? [],
+    tunnels,
     secretChanges: newSecrets.flatMap(({ field, usedIn, change }) =>
       change === undefined
         ? []
@@ -162,10 +167,12 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
         ? [k0sUnitNameOf(proposal)]
         : [],
     consequences: [
+      ...tunnels.flatMap((change) => describeTunnelChange(change, proposal)),
       ...describeApplyEffects(running, proposal, diff),
       ...(move === undefined ? [] : describeAddressMove(proposal, move)),
       ...(growth === undefined ? [] : describeGrowth(proposal, growth)),
       ...describeLockoutRisks(listLockoutParts(files, diff)),
+      ...(caller === undefined ? [] : describeTunnelCutByApply({ running, proposal, caller, fields: diff.fields })),
     ],
     undo: describeApplyRollback(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
     warnings: after.findings,
@@ -196,6 +203,10 @@ function changedFiles(
   for (const { file } of input.newSecrets ?? []) {
     if (file !== undefined) changes.push({ action: "write", path: file.path, file, diff: "", isUnrecorded: true });
   }
+  for (const tunnel of input.tunnels ?? []) {
+    const action = tunnel.action === "remove" ? "remove" : "write";
+    for (const file of tunnel.keyFiles) changes.push({ action, path: file.path, file, diff: "", isUnrecorded: true });
+  }
   const unit = input.unit ?? input.move?.unit;
   if (unit !== undefined) {
     const { old: text, file } = unit;
@@ -219,7 +230,10 @@ function keyOrSourceOf(file: RenderedFile, document: Document): unknown {
   return field?.inline?.reveal() ?? field?.source;
 }
 
-function isSameFile(a: RenderedFile, b: RenderedFile, { running, proposal, newSecrets = [] }: ApplyPlanInput): boolean {
+function isSameFile(a: RenderedFile, b: RenderedFile, input: ApplyPlanInput): boolean {
+  const { running, proposal, newSecrets = [], tunnels = [] } = input;
+  // Writing this file makes the apply, and its rollback, recreate the interface.
+  if (tunnels.some(({ name }) => name === overlayNameOfNetworkPath(a.path))) return false;
   if (newSecrets.some(({ usedIn }) => usedIn === a.path)) return false;
   if (findFieldForOverlayKeyFile(a) !== undefined)
     return isSameJson(keyOrSourceOf(a, running), keyOrSourceOf(b, proposal));

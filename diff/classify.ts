@@ -2,6 +2,7 @@
  * Compares a proposed document with the running one and decides whether a bootstrapped node accepts the changes. The
  * node accepts all of them or none.
  */
+import type { TunnelChange } from "../api/config.ts";
 import type { FieldChange, FieldClass, Removal } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
 import { normalizeReplacedDiskRefs } from "../config/replaced-disks.ts";
@@ -15,6 +16,7 @@ import { buildClusterConfig } from "../k0s/cluster-config.ts";
 import { type RawFieldChange, diffFields, type DocumentFieldChanges, type RemovedListEntry } from "./fields.ts";
 import { maskSecretsForDisplay } from "./fingerprint.ts";
 import { isEndpointField } from "./growth.ts";
+import { isTunnelField } from "./tunnels.ts";
 import { findRemovedManifestObjects } from "./objects.ts";
 import { findManagedPathsChangedByPatch, listChartNames, isEquivalentK0sConfig } from "./overrides.ts";
 import { requestsOtherK0sVersion, alignEquivalentFields } from "./same-meaning.ts";
@@ -75,6 +77,8 @@ export interface DiffOptions {
   readonly addressChange?: FieldChange;
   /** Set when the cluster grows, which may change `cluster.endpoint` and `ha`. It lists changes outside the document. */
   readonly growthChanges?: readonly FieldChange[];
+  /** The changes to tunnels that the operator has allowed. */
+  readonly tunnels?: readonly TunnelChange[];
 }
 
 const OBJECT_REMOVAL_HINT =
@@ -167,6 +171,12 @@ function allowGrowth(found: DocumentFieldChanges, { growthChanges }: DiffOptions
   return growthChanges === undefined ? found : { ...found, changes: found.changes.map(relaxed) };
 }
 
+function allowTunnels(found: DocumentFieldChanges, { tunnels = [] }: DiffOptions): DocumentFieldChanges {
+  const relaxed = (change: RawFieldChange): RawFieldChange =>
+    isTunnelField(tunnels, change.path) ? { ...change, class: "guarded" } : change;
+  return { ...found, changes: found.changes.map(relaxed) };
+}
+
 /**
  * Returns true if the change edits the stack that GitOps owns. Such an edit would have no effect. Dropping the stack is
  * allowed.
@@ -248,7 +258,7 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const replaced = options.replaced ?? [];
   const before = normalizeReplacedDiskRefs(running, replaced);
   const after = alignEquivalentFields(before, normalizeReplacedDiskRefs(proposal, replaced), options.k0sVersion);
-  const compared = allowGrowth(diffFields(before, after), options);
+  const compared = allowTunnels(allowGrowth(diffFields(before, after), options), options);
   const found = allowHarmlessRemovals(allowUpgradedVersion(compared, after, options), options);
   const { changes, gone } = found;
   const addresses = options.addresses ?? {};

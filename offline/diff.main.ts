@@ -5,6 +5,7 @@ import type { FieldChange } from "../api/wire.ts";
 import { diffDocuments, type DocumentDiff } from "../diff/classify.ts";
 import { canonicalJson } from "../lib/core/canonical-json.ts";
 import { parseProposedDocument } from "../diff/proposal.ts";
+import { listTunnelChanges } from "../diff/tunnels.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../config/load.ts";
 import type { CliCommandHandler } from "../lib/core/command.ts";
 import { type Finding, formatFinding } from "../lib/core/finding.ts";
@@ -18,7 +19,7 @@ const DIFF_SPEC: OfflineCommandSpec = {
   example: "running.yaml changed.yaml",
   operands: "BASELINE PROPOSAL",
   summary: "Show how a running node would handle a changed document. Exit status: 0 unchanged, 5 accepted, 1 refused.",
-  options: [{ name: "own-patch", help: "Allow k0s.patch to override settings that Corium keeps fixed" }],
+  options: [{ name: "own-patch", help: "Allow k0s.patch to override settings that Corium keeps fixed" }, { name: "tunnel", help: "Allow changes to tunnels that Kubernetes does not run over" }],
   count: [2, 2],
 };
 
@@ -54,7 +55,8 @@ export const diffCommand: CliCommandHandler = async (argv, io) => {
   // Offline there is no node key for fingerprinting secrets. The key is derived from both documents, which a reader of
   // the output does not have.
   const fingerprintKey = sha256Of(canonicalJson([baseline, proposal]));
-  const diff = diffDocuments(baseline, proposal, { fingerprintKey, acknowledgesPatch: flags.has("own-patch") });
+  const tunnels = flags.has("tunnel") ? listTunnelChanges(baseline, proposal) : [];
+  const diff = diffDocuments(baseline, proposal, { fingerprintKey, tunnels, acknowledgesPatch: flags.has("own-patch") });
   io.out(output === "text" ? formatDocumentDiff(diff) : formatAsJsonOrYaml(documentDiffToJson(diff), output));
   return EXIT_CODES[diff.result];
 };

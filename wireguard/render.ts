@@ -27,6 +27,19 @@ export const overlayNetdevPath = (name: string): string => `${NETWORKD_DIRECTORY
 export const overlayNameOfNetdevPath = (path: string): string | undefined =>
   /(?:^|\/)50-corium-(.+)\.netdev$/.exec(path)?.[1];
 
+/** Returns the overlay's name for one of Corium's .network files, or undefined for any other path. */
+export const overlayNameOfNetworkPath = (path: string): string | undefined =>
+  /\/50-corium-([^/]+)\.network$/.exec(path)?.[1];
+
+export const overlayWaitUnitName = (name: string): string => `corium-overlay@${name}.service`;
+
+export const renderOverlayKeyFile = (path: string, content: string): RenderedFile => ({
+  path,
+  mode: WIREGUARD_KEY_MODE,
+  owner: NETWORKD_FILE_OWNER,
+  content,
+});
+
 export function listOverlayKeyFiles(spec: WireguardSpec): readonly WireguardKeyFile[] {
   const field = `wireguard[${spec.name}].privateKey`;
   const base = { path: overlayPrivateKeyPath(spec.name), generatedMarkerPath: generatedWgKeyMarkerPath(spec.name) };
@@ -98,7 +111,7 @@ export function renderWireguard(document: Pick<Document, "role" | "wireguard">):
     ...listOverlayKeyFiles(spec).flatMap(({ path, field }): RenderedFile[] =>
       field === undefined
         ? []
-        : [{ path, mode: WIREGUARD_KEY_MODE, owner: NETWORKD_FILE_OWNER, content: `<secret:${field}>\n` }],
+        : [renderOverlayKeyFile(path, `<secret:${field}>\n`)],
     ),
     ...renderOverlayInterface(spec, document.role),
   ]);
@@ -170,7 +183,7 @@ function renderNetwork(spec: WireguardSpec): string {
  */
 function renderDropIn(spec: WireguardSpec, role: Role): RenderedFile {
   const service = role === "worker" ? "k0sworker.service" : "k0scontroller.service";
-  const unit = `corium-overlay@${spec.name}.service`;
+  const unit = overlayWaitUnitName(spec.name);
   return {
     path: `/etc/systemd/system/${service}.d/50-corium-overlay-${spec.name}.conf`,
     mode: 0o644,

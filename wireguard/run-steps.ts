@@ -201,11 +201,11 @@ async function bringUp(step: WireguardInterfaceStep, { host, report }: StepConte
     return fail("networkd", "networkd failed to reload its configuration", { details: lines(reloaded.stderr) });
   // A reload alone does not update the routes of changed peers.
   if (before !== undefined) await host.exec({ argv: ["networkctl", "reconfigure", step.name], timeoutMs: 30_000 });
-  return waitUntilUp(step, host, report);
+  return waitUntilOverlayIsUp(step, host, report);
 }
 
-async function waitUntilUp(
-  step: WireguardInterfaceStep,
+export async function waitUntilOverlayIsUp(
+  step: Pick<WireguardInterfaceStep, "name" | "addresses">,
   host: Host,
   report: StepContext["report"],
 ): Promise<Result<void, AppError>> {

@@ -17,11 +17,11 @@ import {
   planPeerRouteChanges,
   findPeerByKey,
 } from "./peer-changes.ts";
-import { overlayNetdevPath, overlayNameOfNetdevPath, overlayNameOfKeyPath, overlayPrivateKeyPath } from "./render.ts";
+import { listRecreatedInterfaces, NETWORKD_UNIT, recreateInterfaces, runOverlayCommand } from "./recreate.ts";
+import { overlayNetdevPath, WIREGUARD_KEY_DIRECTORY, overlayNameOfNetdevPath, overlayNameOfKeyPath, overlayPrivateKeyPath } from "./render.ts";
 import { readNetworkctlLink } from "./run-steps.ts";
 
-const NETWORKD = "systemd-networkd.service";
-const RELOAD = ["systemctl", "reload", NETWORKD];
+const RELOAD = ["systemctl", "reload", NETWORKD_UNIT];
 /** The time limit for all overlays together, because the daemon has only two minutes to start. */
 const SETTLE_MS = 30_000;
 /**
@@ -30,6 +30,11 @@ const SETTLE_MS = 30_000;
 const RESOLVE_RETRY_WINDOW_MS = 180_000;
 
 export const wireguardPeerChangeHooks: FileChangeHooks = {
+  async before(files, { host, reason }) {
+    const isCreating = listRecreatedInterfaces(files).some(({ network }) => network !== undefined);
+    const { path, ...permissions } = WIREGUARD_KEY_DIRECTORY;
+    return reason === "apply" && isCreating ? host.files.mkdir(path, permissions) : ok(undefined);
+  },
   async after(files, context) {
     const { host, reason } = context;
     // On the first boot, run-steps.ts creates or deletes the whole interface instead.
@@ -37,6 +42,10 @@ export const wireguardPeerChangeHooks: FileChangeHooks = {
     const names = new Set(
       files.flatMap(({ path }) => overlayNameOfNetdevPath(path) ?? overlayNameOfKeyPath(path) ?? []),
     );
+    const interfaces = listRecreatedInterfaces(files);
+    const recreated = await recreateInterfaces(context, interfaces);
+    if (!recreated.ok) return recreated;
+    for (const { name } of interfaces) names.delete(name);
     if (reason === "recovery" && !(await waitForNetworkd(host, names))) return ok(undefined);
     for (const name of names) {
       const synced = await syncOverlay(context, name, files);
@@ -51,7 +60,7 @@ export const wireguardPeerChangeHooks: FileChangeHooks = {
  * not started, and so has read none.
  */
 async function waitForNetworkd(host: Host, names: ReadonlySet<string>): Promise<boolean> {
-  const status = await host.systemd.status(NETWORKD);
+  const status = await host.systemd.status(NETWORKD_UNIT);
   if (status.ok && status.value.activeState === "inactive") return false;
   const untilMs = host.clock.monotonicMs() + SETTLE_MS;
   for (const name of names) {
@@ -73,7 +82,7 @@ async function syncOverlay(
   const wanted = parseNetdevPeers(netdev.value);
   // If the netdev already had its new content, it does not show what the interface was last given.
   const old = change === undefined ? wanted : parseNetdevPeers(change.old === change.next ? "" : (change.old ?? ""));
-  const dump = await run(host, ["wg", "show", "all", "dump"]);
+  const dump = await runOverlayCommand(host, ["wg", "show", "all", "dump"]);
   if (!dump.ok) return dump;
   const commands = await planSyncCommands(context, { name, wanted, old, dump: dump.value });
   if (!commands.ok) return commands;
@@ -83,7 +92,7 @@ async function syncOverlay(
   const isRekeyed = publicKey !== undefined && !wgInterfaceUsesKeys(dump.value, name, { publicKey, shared: new Map() });
   const rekey = isRekeyed ? [["wg", "set", name, "private-key", overlayPrivateKeyPath(name)]] : [];
   for (const argv of [...rekey, ...commands.value]) {
-    const done = await run(host, argv);
+    const done = await runOverlayCommand(host, argv);
     if (!done.ok) return done;
   }
   return ok(undefined);
@@ -141,7 +150,7 @@ async function planSyncCommands(
   for (const { publicKey } of running)
     if (findPeerByKey(wanted, publicKey) === undefined) commands.push(set(publicKey, "remove"));
   for (const family of [4, 6] as const) {
-    const routeOutput = await run(host, ["ip", `-${family}`, "route", "show", "dev", name]);
+    const routeOutput = await runOverlayCommand(host, ["ip", `-${family}`, "route", "show", "dev", name]);
     if (!routeOutput.ok) return routeOutput;
     commands.push(...planPeerRouteChanges(name, family, routeOutput.value, wanted));
   }
@@ -157,8 +166,8 @@ async function planSyncCommands(
  * does not either, because a name that fails now may have resolved at boot.
  */
 async function mayStillResolve(host: Host, name: string): Promise<boolean> {
-  const filter = ["--boot", `--unit=${NETWORKD}`, "--priority=warning", "--lines=500"];
-  const journal = await run(host, ["journalctl", "--no-pager", "--output=short-monotonic", ...filter]);
+  const filter = ["--boot", `--unit=${NETWORKD_UNIT}`, "--priority=warning", "--lines=500"];
+  const journal = await runOverlayCommand(host, ["journalctl", "--no-pager", "--output=short-monotonic", ...filter]);
   // Assume the worst: new handshakes cost less than a removed peer coming back.
   if (!journal.ok) return true;
   const tries = journal.value.matchAll(/^\[ *([\d.]+)\] .*? (\S+): (?:Failed to resolve host|Neither IPv4 nor IPv6)/gm);
@@ -173,14 +182,7 @@ const hasDnsName = (endpoint: string | undefined): boolean =>
 async function resolve(host: Host, endpoint: string): Promise<string | undefined> {
   const named = splitEndpoint(endpoint);
   if (named === undefined || !hasDnsName(endpoint)) return endpoint;
-  const found = await run(host, ["getent", "ahosts", named.host]);
+  const found = await runOverlayCommand(host, ["getent", "ahosts", named.host]);
   const [address] = found.ok ? parseAhosts(found.value) : [];
   return address === undefined ? undefined : `${address.includes(":") ? `[${address}]` : address}:${named.port}`;
-}
-
-async function run(host: Host, argv: readonly string[]): Promise<Result<string, AppError>> {
-  const result = await host.exec({ argv, timeoutMs: 20_000 });
-  return result.exitCode === 0
-    ? ok(result.stdout)
-    : fail("overlay-peers", `${argv.join(" ")} failed: ${result.failure ?? result.stderr.trim()}`);
 }

@@ -9,6 +9,7 @@ import { type AppliedConfigBaseline, formatOperationBusyMessage } from "../../st
 import type { Operation, Requester } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { ApplyPlan } from "../plan.ts";
+import type { CallerConnection } from "../tunnel/caller.ts";
 import type { PendingOperatorCa } from "../undo/model.ts";
 
 export interface ApplyDependencies {
@@ -56,6 +57,9 @@ export interface ApplyRequest {
   readonly move?: { readonly address?: string | undefined; readonly skipQuorumCheck?: boolean | undefined };
   /** Set if the apply also gives the cluster a shared endpoint. See `ApplyBody.grow`. */
   readonly grow?: { readonly endpoint?: string | undefined };
+  /** True if the apply may add, remove or recreate tunnels. See `ApplyBody.tunnel`. */
+  readonly mayChangeTunnels?: boolean;
+  readonly caller?: CallerConnection;
   /** How long an operator has to confirm the applied change before it rolls back. */
   readonly confirmWithinMs?: number;
   /** If set, the first connection with a certificate from the new CA confirms the change. */

@@ -28,6 +28,10 @@ import { planApplyFromNodeState, addHandEditsToPlan } from "../plan-live.ts";
 import { runApplyOperation, runNodeUpdateOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
 import { findApplyRefusal } from "../refusal.ts";
+import { checkTunnelChanges, TUNNEL_REFUSED_CODE } from "../tunnel/check.ts";
+import { planTunnelKey, summarizeTunnelChange } from "../tunnel/plan.ts";
+import { listTunnelChanges } from "../../diff/tunnels.ts";
+import { wireguardPrivateKeyFromBytes } from "../../wireguard/key.ts";
 import type { PendingOperatorCa } from "../undo/model.ts";
 import { runApplyUntilWaiting } from "../waiting.ts";
 import { parseProposedDocument } from "../../diff/proposal.ts";
@@ -101,6 +105,9 @@ export async function handleApplyRequest(
   const addresses = (move ?? growth ?? baseline).addresses;
   const unit = await planK0sUnitEdit(host, { running, proposal }, { move, growth });
   if (!unit.ok) return applyRefusal(503, unit.error.code, `nothing was changed: ${formatError(unit.error)}`);
+  const tunnels = (request.mayChangeTunnels === true ? listTunnelChanges(running, proposal) : []).map((change) =>
+    planTunnelKey(change, { running, proposal }, () => wireguardPrivateKeyFromBytes(host.random.bytes(32))),
+  );
   const basePlan = await planApplyFromNodeState(dependencies, baseline, {
     running,
     proposal,
@@ -108,6 +115,8 @@ export async function handleApplyRequest(
     ...(move === undefined ? {} : { move }),
     ...(growth === undefined ? {} : { growth }),
     unit: unit.value,
+    tunnels,
+    caller: request.caller,
     acknowledgesPatch: request.acknowledgesPatch,
     isConfirmed: request.confirmWithinMs !== undefined,
   });
@@ -138,6 +147,12 @@ export async function handleApplyRequest(
       { problems },
     );
   }
+  const tunnelCheck = await checkTunnelChanges(host, tunnels, { running, proposal, recorded: addresses });
+  if (!tunnelCheck.ok) {
+    const { code } = tunnelCheck.error;
+    const status = code === TUNNEL_REFUSED_CODE ? 409 : 503;
+    return applyRefusal(status, code, `nothing was changed: ${formatError(tunnelCheck.error)}`);
+  }
   const peersProblem = checkUnicastPeersChange(running, proposal, addresses);
   if (peersProblem !== undefined) return applyRefusal(409, "ha-peers", `${peersProblem}; nothing was changed`);
   const isCoordinated = request.isCoordinated === true;
@@ -165,6 +180,7 @@ export async function handleApplyRequest(
     ...(controlPlane === undefined ? {} : { controlPlane }),
     ...(move === undefined ? {} : { move: summarizeAddressMove(move, baseline.hostname) }),
     ...(growth === undefined ? {} : { grow: { endpoint: growth.endpoint } }),
+    ...(tunnels.length === 0 ? {} : { tunnels: tunnels.map((one) => summarizeTunnelChange(one, request.isDryRun)) }),
     ...(request.isRollingStep === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
   if (request.isDryRun && plan.diff.result !== "unchanged") {

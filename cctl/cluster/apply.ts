@@ -38,6 +38,7 @@ export async function rollOutDocumentToControllers(
     const excludedFlags = "--previous, --if-match, --confirm-within or --secret";
     return fail("usage", `applying to several controllers requires --file FILE and does not accept ${excludedFlags}`);
   }
+  if (flags.has("tunnel")) return fail("usage", "--tunnel takes one node, because each node has its own tunnel");
   const document = await readValidatedDocument(context, file, "node in service");
   if (!document.ok) return document;
   const blocks = extractClusterWideBlocks(document.value.text);

@@ -22,6 +22,7 @@ import {
   type SecretsByName,
   collectSecretsNextToDocument,
 } from "../client/secrets.ts";
+import { explainIfTunnelsUnsupported, formatNewTunnelKeys } from "./apply-tunnel.ts";
 import { rollOutDocumentToControllers } from "../cluster/apply.ts";
 import { formatMissingInstallWarning } from "../output/first-boot.ts";
 import { formatOperationDetails } from "../output/lists.ts";
@@ -40,6 +41,17 @@ const ownPatchFlag: FlagSpec = {
   name: "own-patch",
   help: "Allow a k0s patch that overrides settings managed by Corium",
 };
+
+const tunnelFlag: FlagSpec = {
+  name: "tunnel",
+  help: "Allow adding, removing or changing a tunnel that Kubernetes does not run over",
+};
+
+/** Returns the request fields for the flags that allow what a plain apply refuses. */
+const toPermissionFields = ({ flags }: ParsedArguments): Pick<ApplyBody, "acknowledge" | "tunnel"> => ({
+  ...(flags.has("own-patch") ? { acknowledge: true } : {}),
+  ...(flags.has("tunnel") ? { tunnel: true } : {}),
+});
 
 export const applyCommands: readonly CctlCommand[] = [
   {
@@ -61,6 +73,7 @@ export const applyCommands: readonly CctlCommand[] = [
       controllerFlag,
       secretFlagSpec,
       ownPatchFlag,
+      tunnelFlag,
     ],
     run: (context, args) =>
       args.positionals.length > 1 ? rollOutDocumentToControllers(context, args) : apply(context, args),
@@ -73,6 +86,7 @@ export const applyCommands: readonly CctlCommand[] = [
     flags: [
       { name: "file", short: "f", value: "FILE", help: "Compare with the document in FILE (- for standard input)" },
       ownPatchFlag,
+      tunnelFlag,
     ],
     run: diff,
   },
@@ -96,7 +110,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const body: ApplyBody = {
     document: text.value,
     ...(confirmWithin === undefined ? {} : { confirmWithin }),
-    ...(args.flags.has("own-patch") ? { acknowledge: true } : {}),
+    ...toPermissionFields(args),
   };
   const { label } = client.value;
   // In a dry run the node plans as if it had the secrets, but does not store them.
@@ -104,7 +118,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     Object.keys(secrets).length === 0 ? body : { ...body, secrets };
   const planWith = (secrets: SecretsByName) => client.value.post("/v1/config?dryRun=true", withSecrets(secrets));
   const firstPlan = await planWith(explicit.value);
-  if (!firstPlan.ok) return { ok: false, error: explainIfSecretsUnsupported(firstPlan.error, label) };
+  if (!firstPlan.ok) return { ok: false, error: explainIfTunnelsUnsupported(explainIfSecretsUnsupported(firstPlan.error, label), client.value) };
   const { status, missingSecrets = [] } = firstPlan.value.json;
   const isDryRun = args.flags.has("dry-run");
   if (!isDryRun && status === "unchanged") {
@@ -184,6 +198,7 @@ async function finishApply(
   const pending = pendingChangeFromOutcome(outcome, plan);
   if (pending !== undefined && confirmWithin !== undefined) {
     if (context.output !== "text") printJsonOrYaml(context, pending.answer);
+    else context.io.out(formatNewTunnelKeys(pending.answer, client.name));
     return promptToKeepChange(context, {
       client,
       node: args.positionals[0] ?? "",
@@ -205,7 +220,7 @@ const quoteEtag = (etag: string | undefined): string | undefined =>
 
 /** Sends secrets without a document, for the document that the node already has. */
 async function applySecrets(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const other = ["if-match", "confirm-within", "controller", "own-patch"].find((flag) => args.flags.has(flag));
+  const other = ["if-match", "confirm-within", "controller", "own-patch", "tunnel"].find((flag) => args.flags.has(flag));
   if (other !== undefined) return fail("usage", `--${other} applies only to a document; also pass --file FILE`);
   const secrets = await readSecretFlags(context, args);
   if (!secrets.ok) return secrets;
@@ -262,10 +277,10 @@ async function diff(context: CctlContext, args: ParsedArguments): Promise<Result
   }
   const body: ApplyBody = {
     document: document.value.text,
-    ...(args.flags.has("own-patch") ? { acknowledge: true } : {}),
+    ...toPermissionFields(args),
   };
   const planned = await client.value.post("/v1/config?dryRun=true", body);
-  if (!planned.ok) return planned;
+  if (!planned.ok) return { ok: false, error: explainIfTunnelsUnsupported(planned.error, client.value) };
   printResponse(context, planned.value, (answer) => formatApplyPlan(answer, client.value.label, context.paint));
   const plan = planned.value.json;
   const isSame =

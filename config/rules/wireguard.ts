@@ -1,7 +1,8 @@
 import { loadCryptoModule } from "../../lib/core/builtin.ts";
-import { cidrKey, isLinkLocal, clearCidrHostBits, parseCidr } from "../ip.ts";
+import { cidrKey, isInAnyRange, isLinkLocal, clearCidrHostBits, parseCidr } from "../ip.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { invalidValueMessages } from "../messages/values.ts";
+import { wireguardHubMessages } from "../messages/wireguard-hub.ts";
 import type { DocumentFieldPath } from "../path.ts";
 import type { DeepPartial, DocumentBeforeDefaults } from "../schema/root.ts";
 import {
@@ -31,6 +32,7 @@ export function validateWireguardConfig(context: ValidationRuleContext): void {
       checkNodeAddress(context, path, overlay);
     }
     checkPeers(context, [...path, "peers"], overlay);
+    checkHub(context, [...path, "hub"], overlay);
   }
   checkUnique(context);
 }
@@ -39,6 +41,18 @@ export function validateWireguardConfig(context: ValidationRuleContext): void {
 function checkName(context: ValidationRuleContext, path: DocumentFieldPath, { name = "" }: Interface): void {
   if (/^\d+$/.test(name) && !context.isRunning)
     context.report([...path, "name"], invalidValueMessages.interfaceName(name));
+}
+
+function checkHub(context: ValidationRuleContext, path: DocumentFieldPath, overlay: Interface): void {
+  const { hub, nodeAddress } = overlay;
+  if (hub?.operators === undefined) return;
+  if (nodeAddress === true) context.report(path, wireguardHubMessages.hubWithNodeAddress());
+  if (hub.operators.length === 0) context.report([...path, "operators"], invalidValueMessages.empty());
+  const operators = definedEntriesWithIndex(hub.operators).map(([, range]) => range);
+  const isOperator = (range = ""): boolean => isInAnyRange(operators, range.split("/")[0] ?? "");
+  const peers = definedEntriesWithIndex(overlay.peers);
+  if (peers.length > 1 && peers.every(([, { allowedIPs }]) => allowedIPs?.some(isOperator) === true))
+    context.report([...path, "operators"], wireguardHubMessages.hubWithoutSites());
 }
 
 function checkNodeAddress(context: ValidationRuleContext, path: DocumentFieldPath, { address }: Interface): void {

@@ -2,7 +2,8 @@ import * as z from "zod";
 import { clearCidrHostBits, parseCidr, parseIp } from "../ip.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { isDnsName, isSafeInterfaceName } from "../names.ts";
-import { CIDR_CONSTRAINTS, secretSourceSchema, checkedStringSchema, integerRangeSchema } from "./fields.ts";
+import { CIDR_CONSTRAINTS, secretSourceSchema, checkedStringSchema, integerRangeSchema, boundedListSchema, createUnorderedListNormalizer, MAX_DOCUMENT_LIST_ENTRIES } from "./fields.ts";
+import { findSourceRangeProblem, normalizeSourceRange } from "./host.ts";
 import { destinationSchema } from "./links.ts";
 
 const address = checkedStringSchema(
@@ -35,6 +36,25 @@ const absentIfZero = (value?: number): number | undefined => (value === 0 ? unde
 const KEY_RULE = "a base64-encoded 32-byte key, as printed by wg";
 const KEY_EXAMPLE = "oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4=";
 const PEER_EXAMPLE = { publicKey: KEY_EXAMPLE, endpoint: "hub.example.net:51820", allowedIPs: ["10.9.0.2/32"] };
+
+const hubSchema = z
+  .strictObject({
+    operators: boundedListSchema(MAX_DOCUMENT_LIST_ENTRIES, checkedStringSchema(findSourceRangeProblem)).meta({
+      class: "guarded",
+      normal: createUnorderedListNormalizer(normalizeSourceRange),
+      description: "Source addresses that may start connections through this interface.",
+      rule: `1 to ${MAX_DOCUMENT_LIST_ENTRIES} IP addresses or ranges`,
+      examples: [["10.200.0.0/24"]],
+    }),
+  })
+  .optional()
+  .meta({
+    valueless: "refused",
+    description:
+      "Makes this interface a hub for management tunnels: operators reach the other peers, which can only respond.",
+    rule: "not allowed with nodeAddress",
+    examples: [{ operators: ["10.200.0.0/24"] }],
+  });
 
 export const wireguardSchema = z
   .array(
@@ -103,6 +123,7 @@ export const wireguardSchema = z
             "Whether to generate the private key on the node and keep it there. The node's status shows the public key.",
           examples: [true],
         }),
+      hub: hubSchema,
       peers: z
         .array(
           z.strictObject({
@@ -163,6 +184,6 @@ export const wireguardSchema = z
   .default([])
   .meta({
     entry: "immutable",
-    description: "WireGuard interfaces.",
+    description: "WireGuard interfaces. On a running node, `cctl apply --tunnel` adds, removes or changes one that Kubernetes does not run over.",
     examples: [[{ name: "wg0", address: "10.9.0.1/24", listenPort: 51820, generateKey: true, peers: [PEER_EXAMPLE] }]],
   });

@@ -71,7 +71,8 @@ const acceptVirtualInterfaces = (side: "iif" | "oif"): readonly string[] => [
 export function renderFirewall(document: Document): readonly RenderedFile[] {
   const { firewall } = document;
   const overlayAddresses = listOverlayAddresses(document);
-  if (firewall === undefined && overlayAddresses.length === 0) return [];
+  const hubChains = renderHubChains(document);
+  if (firewall === undefined && overlayAddresses.length === 0 && hubChains.length === 0) return [];
   const filter = firewall && renderFilter(document, firewall);
   const prerouting = block("chain prerouting", [
     "# This chain runs before kube-proxy's DNAT, so it sees the address that the sender chose.",
@@ -86,9 +87,40 @@ export function renderFirewall(document: Document): readonly RenderedFile[] {
     ...prerouting,
     ...(filter?.input ?? []),
     ...renderPodTrafficChains(document),
+    ...hubChains,
   ]);
   const content = `# Written by corium from the node's document.\n${DELETE_FIREWALL_TABLE}${table.join("\n")}\n`;
   return [{ path: FIREWALL_RULES_FILE, mode: 0o644, content }];
+}
+
+/**
+ * Lets only operators start connections through a hub's interface. The rules match a packet's direction and not its
+ * connection's state, so they also end the connections that a site opened before they were loaded.
+ */
+function renderHubChains({ wireguard }: Document): readonly string[] {
+  const hubs = wireguard.flatMap(({ name, address, hub }) => (hub === undefined ? [] : { name, address, ...hub }));
+  if (hubs.length === 0) return [];
+  const passOnlyOperators = (side: "iifname" | "oifname"): readonly string[] => [
+    "ct direction reply accept",
+    ...hubs.flatMap(({ name, operators }) =>
+      [...accept(matchAddresses("saddr", operators)), "drop"].map((rule) => `${side} "${name}" ${rule}`),
+    ),
+  ];
+  const ownAddresses = hubs.flatMap(({ address }) => address.map((cidr) => normalizeIp(cidr.split("/")[0] ?? "")));
+  return [
+    ...block("chain hub_incoming", [
+      "type filter hook prerouting priority mangle; policy accept",
+      "# A site pings the hub to check the tunnel's MTU.",
+      ...ownAddresses.map((ip) =>
+        ip.includes(":") ? `ip6 daddr ${ip} icmpv6 type echo-request accept` : `ip daddr ${ip} icmp type echo-request accept`,
+      ),
+      ...passOnlyOperators("iifname"),
+    ]),
+    ...block("chain hub_outgoing", [
+      "type filter hook forward priority filter; policy accept",
+      ...passOnlyOperators("oifname"),
+    ]),
+  ];
 }
 
 /**

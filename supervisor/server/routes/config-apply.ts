@@ -66,6 +66,10 @@ export const applyRequestBodySchema = z.strictObject({
     description:
       "also give the cluster a shared endpoint: its only controller may add ha and change cluster.endpoint, and a worker switches to the endpoint",
   }),
+  tunnel: z.boolean().optional().meta({
+    description:
+      "also add, remove or recreate WireGuard interfaces that Kubernetes does not run over; requires confirmWithin",
+  }),
   confirmWithin: z
     .string()
     .optional()
@@ -100,6 +104,10 @@ export async function handleApplyConfig(
   }
   if (body.grow !== undefined && body.move !== undefined) {
     return problem(400, "grow and move cannot be used together; move the node first", { reason: "not-together" });
+  }
+  if (body.tunnel === true && (body.grow ?? body.move ?? body.rotate) !== undefined) {
+    const error = "tunnel cannot be used together with grow, move or rotate; change the tunnel in a separate apply";
+    return problem(400, error, { reason: "not-together" });
   }
   const { secrets = {} } = body;
   const refusedSecrets = refuseOversizedBody(body) ?? refuseInvalidSecrets(secrets);
@@ -163,7 +171,9 @@ export async function handleApplyConfig(
     ...(body.rotate === undefined ? {} : { rotate: body.rotate }),
     ...(body.move === undefined ? {} : { move: body.move }),
     ...(body.grow === undefined ? {} : { grow: body.grow }),
+    ...(body.tunnel === true ? { mayChangeTunnels: true } : {}),
     ...(confirmWithinMs === undefined ? {} : { confirmWithinMs }),
+    caller: { address: context.requestContext.address, calledAt: context.requestContext.calledAt },
     requester,
   };
   const outcome = await storeSecretsAndApply(services, isDryRun ? {} : secrets, {

@@ -35,7 +35,7 @@ async function handleOverlayKey({ services, params, note }: RouteContext): Promi
   if (refused !== undefined) return refused;
   const publicKey = await readOverlayPublicKey(services.host, name);
   if (publicKey === undefined) {
-    const error = `this node has no key for overlay ${name}; a node in service cannot add an overlay without a reset`;
+    const error = `this node has no key for overlay ${name}; a node in service can add a tunnel with \`cctl apply --tunnel\`, but cannot add an overlay for Kubernetes without a reset`;
     return problem(404, error, { reason: "no-overlay" });
   }
   note(`public key ${publicKey}`);

@@ -1,5 +1,7 @@
 import { z } from "zod";
 
+import { describeTunnelLostInReset } from "../../../apply/tunnel/caller.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import type { ErrorCode } from "../../../lib/core/error-code.ts";
 import { readHostnameAndOsInfo } from "../../node/machine.ts";
 import type { ResetAnswer } from "../../../api/wire.ts";
@@ -64,6 +66,7 @@ async function handleReset({
   body,
   isDryRun,
   requester,
+  requestContext,
 }: RouteContext<ResetRequestBody>): Promise<RouteResult<"reset">> {
   const service = services.reset;
   if (service === undefined)
@@ -91,7 +94,11 @@ async function handleReset({
     return problem(CONFLICT_CODES.includes(planned.error.code) ? 409 : 503, formatErrorForResponse(planned.error), {
       reason: planned.error.code,
     });
-  const { leave, erase, erased, kept, left, skipped, isKeepingClaim: keepsClaim } = planned.value.plan;
+  const { leave, erase, kept, left, skipped, isKeepingClaim: keepsClaim } = planned.value.plan;
+  const text = services.state.baseline.get()?.document.text;
+  const running = text === undefined ? undefined : services.config.parse(text, NOW_MS_FOR_APPLIED_DOCUMENT).document;
+  const lostTunnel = running === undefined ? [] : describeTunnelLostInReset(running, requestContext);
+  const erased = [...lostTunnel, ...planned.value.plan.erased];
   const steps = [...leave, ...erase].map(({ id, title }) => ({ id, title }));
   const response: ResetAnswer = { status: "planned", hostname, keepsClaim, erased, kept, left, skipped, steps };
   if (isDryRun) return jsonResponse(200, response);
