@@ -2,7 +2,7 @@
 import { documentSchema } from "../schema/root.ts";
 import { decodeYamlDocument } from "../yaml.ts";
 
-export const CLUSTER_FILE_KEYS: readonly string[] = ["all", "controllers", "workers", "mesh", "machines"];
+export const CLUSTER_FILE_KEYS: readonly string[] = ["all", "controllers", "workers", "mesh", "hub", "machines"];
 
 /**
  * Returns true if the text is meant as a cluster file, valid or not: it has the top-level key `machines`, or it has
@@ -10,7 +10,7 @@ export const CLUSTER_FILE_KEYS: readonly string[] = ["all", "controllers", "work
  */
 export function isClusterFile(source: string | Uint8Array): boolean {
   const text = typeof source === "string" ? source : new TextDecoder().decode(source);
-  if (!text.includes("machines") && !/^\ufeff?(?:all|controllers|workers|mesh):/m.test(text)) return false;
+  if (!text.includes("machines") && !/^\ufeff?(?:all|controllers|workers|mesh|hub):/m.test(text)) return false;
   const documentKeys = Object.keys(documentSchema.shape);
   const { root } = decodeYamlDocument(text, [...CLUSTER_FILE_KEYS, ...documentKeys]);
   const isCloudConfig = /^\ufeff?corium:/m.test(text);

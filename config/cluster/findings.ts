@@ -46,7 +46,7 @@ export function traceFinding(decoded: DecodedYaml, written: WrittenDocument, fin
       code: finding.code,
       ...(offsetInValue === undefined ? {} : { offsetInValue }),
     });
-    const path = `${formatFilePath(origin)}${origin[0] === "mesh" ? "" : rest}`;
+    const path = `${formatFilePath(origin)}${origin[0] === "mesh" || origin[0] === "hub" ? "" : rest}`;
     return { ...finding, path, ...decoded.positionOf(offset) };
   }
   // No block has any part of this path, so the field belongs under `all`.

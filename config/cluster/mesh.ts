@@ -6,7 +6,7 @@ import { type Cidr, formatIpv4, parseCidr, parseIp } from "../ip.ts";
 import { type ClusterMesh, getMachineEndpoint, type MachineEntry } from "./model.ts";
 import { getTree, getTreeItems, getTreeValue, type MapTree, type Tree } from "./tree.ts";
 
-type MeshMachine = Pick<MachineEntry, "name" | "address" | "fixedMeshAddress">;
+type MeshMachine = Pick<MachineEntry, "name" | "address"> & { readonly fixedMeshAddress?: string | undefined };
 
 /** Returns the number of addresses in a range, without its network and broadcast addresses. */
 export const countMeshAddresses = ({ first, last }: Cidr): number => Math.max(0, Number(last - first) - 1);
@@ -17,13 +17,19 @@ function parseHostInRange(range: Cidr, text: string | undefined): bigint | undef
 }
 
 /** Returns the mesh's entry in a document's `wireguard` list. */
-export const findMeshInterface = (document: Tree | undefined, mesh: ClusterMesh): MapTree | undefined =>
+export const findMeshInterface = (
+  document: Tree | undefined,
+  mesh: Pick<ClusterMesh, "interface">,
+): MapTree | undefined =>
   getTreeItems(getTree(document, "wireguard")).find(
     (entry): entry is MapTree => getTreeValue(entry, "name") === mesh.interface,
   );
 
 /** Returns a document's address in the mesh range, without its prefix length. */
-export function findMeshAddress(document: Tree | undefined, mesh: ClusterMesh): string | undefined {
+export function findMeshAddress(
+  document: Tree | undefined,
+  mesh: Pick<ClusterMesh, "interface" | "network">,
+): string | undefined {
   const range = parseCidr(mesh.network);
   return [getTreeValue(findMeshInterface(document, mesh), "address")]
     .flat()
@@ -37,20 +43,21 @@ export function findMeshAddress(document: Tree | undefined, mesh: ClusterMesh): 
  * machines that left the file. They may still be running, so their addresses are reused only if no other is free.
  */
 export function assignMeshAddresses(
-  cluster: { readonly mesh?: ClusterMesh; readonly machines: readonly MeshMachine[] },
+  cluster: { readonly mesh?: Pick<ClusterMesh, "network"> | undefined; readonly machines: readonly MeshMachine[] },
   known: ReadonlyMap<string, string>,
+  block: "mesh" | "hub" = "mesh",
 ): Result<ReadonlyMap<string, string>, AppError> {
   const range = parseCidr(cluster.mesh?.network ?? "");
   if (range === undefined) return ok(new Map());
   const size = countMeshAddresses(range);
   if (cluster.machines.length > size)
-    return fail("mesh", `mesh.network has ${size} usable addresses for ${cluster.machines.length} machines`);
+    return fail("mesh", `${block}.network has ${size} usable addresses for ${cluster.machines.length} machines`);
   const owners = new Map<bigint, string>();
   const waiting: MeshMachine[] = [];
   for (const machine of cluster.machines.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
     const address = parseHostInRange(range, machine.fixedMeshAddress ?? known.get(machine.name));
     if (address === undefined) waiting.push(machine);
-    else if (owners.has(address)) return failWithSharedAddress(address, owners.get(address), machine.name);
+    else if (owners.has(address)) return failWithSharedAddress(block, address, owners.get(address), machine.name);
     else owners.set(address, machine.name);
   }
   const former = [...known.values()].flatMap((text) => parseHostInRange(range, text) ?? []);
@@ -78,7 +85,12 @@ function findAddressWithSameHostBits(range: Cidr, machine: MeshMachine): bigint 
   return address > range.first && address < range.last ? address : undefined;
 }
 
-const failWithSharedAddress = (address: bigint, first: string | undefined, second: string): Result<never, AppError> =>
-  fail("mesh", `${first} and ${second} both have the mesh address ${formatIpv4(address)}`, {
+const failWithSharedAddress = (
+  block: string,
+  address: bigint,
+  first: string | undefined,
+  second: string,
+): Result<never, AppError> =>
+  fail("mesh", `${first} and ${second} both have the ${block} address ${formatIpv4(address)}`, {
     hint: "give the machine that is not in service yet another address, in the wireguard list of its document",
   });

@@ -12,6 +12,7 @@ import {
 } from "../ip.ts";
 import { clusterFileMessages } from "../messages/cluster-file.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
+import { hubMessages } from "../messages/hub.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { isMacAddress, normalizeInterfaceMatch } from "../names.ts";
 import { roleSchema } from "../schema/cluster.ts";
@@ -24,16 +25,22 @@ import {
 } from "../schema/fields.ts";
 import { documentSchema } from "../schema/root.ts";
 import { wireguardSchema } from "../schema/wireguard.ts";
+import { DEFAULT_HUB_KEEPALIVE_SECONDS } from "./hub.ts";
 import { MAX_CLUSTER_MACHINES } from "./model.ts";
 
 export const MESH_DEFAULTS = { interface: "wg0", listenPort: 51820 } as const;
 
-function findMeshNetworkProblem(value: string): ValidationProblem | undefined {
+function findRangeProblem(
+  value: string,
+  notARange: (text: string) => ValidationProblem,
+): ValidationProblem | undefined {
   const cidr = parseCidr(value);
-  if (cidr?.ip.family !== 4 || !isAssignableAddress(cidr.ip) || isLinkLocal(cidr.ip))
-    return clusterFileMessages.meshNetwork(value);
+  if (cidr?.ip.family !== 4 || !isAssignableAddress(cidr.ip) || isLinkLocal(cidr.ip)) return notARange(value);
   return cidr.hasHostBits ? invalidValueMessages.hostBits(value, clearCidrHostBits(value)) : undefined;
 }
+
+const rangeSchema = (notARange: (text: string) => ValidationProblem): z.ZodString =>
+  checkedStringSchema((value) => findRangeProblem(value, notARange), { pattern: "^[0-9.]+/[0-9]{1,2}$" });
 
 function findAddressProblem(value: string): ValidationProblem | undefined {
   const parsed = parseNodeAddress(value, 1);
@@ -57,7 +64,7 @@ function findMacProblem(value: string): ValidationProblem | undefined {
 }
 
 const meshSchema = z.strictObject({
-  network: checkedStringSchema(findMeshNetworkProblem, { pattern: "^[0-9.]+/[0-9]{1,2}$" }).meta({
+  network: rangeSchema(clusterFileMessages.meshNetwork).meta({
     description: "IP range from which each machine gets its mesh address.",
     rule: "an IPv4 range without host bits; must not overlap the pod or service range, the virtual IP or a machine's address",
     examples: ["10.9.0.0/24"],
@@ -85,6 +92,46 @@ const meshSchema = z.strictObject({
       description: "Seconds between keepalive packets to each peer. If 0 or omitted, none are sent.",
       rule: "0 to 65535",
       examples: [25],
+    }),
+});
+
+const MAX_OPERATOR_RANGES = 16;
+const HUB_EXAMPLE = {
+  endpoint: "hub.example.net:51820",
+  publicKey: "oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4=",
+  network: "10.200.7.0/24",
+  operators: ["10.200.0.0/24"],
+};
+const peerFields = wireguardSchema.unwrap().element.shape.peers.unwrap().element.shape;
+
+const hubSchema = z.strictObject({
+  endpoint: peerFields.endpoint.unwrap().meta({
+    description: "Public address and UDP port of the hub.",
+    rule: "host:port, or [IPv6]:port",
+    examples: [HUB_EXAMPLE.endpoint],
+  }),
+  publicKey: peerFields.publicKey.meta({
+    description: "WireGuard public key of the hub.",
+    rule: "a base64-encoded 32-byte key, as printed by wg",
+    examples: [HUB_EXAMPLE.publicKey],
+  }),
+  network: rangeSchema(hubMessages.notARange).meta({
+    description: "IP range from which each machine gets its tunnel address. It identifies the site.",
+    rule: "an IPv4 range without host bits; must not overlap another site's, or anything else that this site uses",
+    examples: [HUB_EXAMPLE.network],
+  }),
+  operators: boundedListSchema(MAX_OPERATOR_RANGES, rangeSchema(hubMessages.notARange)).meta({
+    description: "Source addresses of the operators inside the tunnel. The machines accept nothing else from the hub.",
+    rule: `1 to ${MAX_OPERATOR_RANGES} IPv4 ranges; must not overlap hub.network or anything that the site uses`,
+    examples: [HUB_EXAMPLE.operators],
+  }),
+  mtu: meshSchema.shape.mtu,
+  persistentKeepalive: integerRangeSchema(1, 65535)
+    .default(DEFAULT_HUB_KEEPALIVE_SECONDS)
+    .meta({
+      description: "Seconds between the keepalive packets that hold the site's NAT mapping open.",
+      rule: "1 to 65535",
+      examples: [15],
     }),
 });
 
@@ -137,6 +184,10 @@ function buildClusterFileSchema(block: z.ZodType) {
     mesh: meshSchema.optional().meta({
       description: "A full WireGuard mesh between all machines, which Kubernetes runs over.",
       examples: [{ network: "10.9.0.0/24" }],
+    }),
+    hub: hubSchema.optional().meta({
+      description: "A WireGuard server through which operators reach a site behind NAT. Kubernetes does not use it.",
+      examples: [HUB_EXAMPLE],
     }),
     machines: boundedListSchema(MAX_CLUSTER_MACHINES, machine).meta({
       description: "The machines of the cluster. A file that has this key is a cluster file.",
