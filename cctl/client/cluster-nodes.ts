@@ -1,9 +1,10 @@
 /** Turns a cluster file into a list of nodes, for the commands that accept one in place of the other. */
-import type { ClusterMachine } from "../../config/cluster/model.ts";
+import type { ClusterHub, ClusterMachine } from "../../config/cluster/model.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
+import type { ClusterRecord } from "../store/cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import { type IdentityStatus, findWrongMachines } from "./identity.ts";
 import { IDENTITY_TIMEOUT_MS, type NodeStatusResult, queryNodeStatuses } from "./query-nodes.ts";
@@ -20,6 +21,8 @@ export const listRespondingNodes = (results: readonly NodeStatusResult[]): Param
 
 export interface ClusterFileNodes {
   readonly clusterName: string;
+  readonly hub: ClusterHub | undefined;
+  readonly record: ClusterRecord;
   /** The machines in the file's order. `pinned` is undefined if the machine is not in the local node list. */
   readonly machines: readonly { readonly machine: ClusterMachine; readonly pinned: PinnedNode | undefined }[];
   readonly checkIdentities: IdentityCheck;
@@ -43,12 +46,16 @@ export async function readClusterFileNodes(
   const found = await findClusterPins(context, cluster.value);
   if (!found.ok) return found;
   const { record } = found.value;
-  const machines = followsFileAddresses
-    ? await (await import("./moved-machines.ts")).followFileAddresses(context, found.value)
-    : found.value.machines;
-  const { name } = cluster.value;
+  const { name, hub } = cluster.value;
+  const { fallBackToLanPins, followFileAddresses } = await import("./moved-machines.ts");
+  let { machines } = found.value;
+  if (hub !== undefined) machines = await fallBackToLanPins(context, found.value);
+  else if (followsFileAddresses) machines = await followFileAddresses(context, found.value);
+  const expected = { name, hubNetwork: hub?.network, otherRecords: record.listOthers() };
   return ok({
     clusterName: name,
+    hub,
+    record: record.get(),
     machines: machines.map(({ machine, pin }) => ({ machine, pinned: pin })),
     checkIdentities(nodes) {
       const statuses = new Map(nodes.map(({ address, node }) => [address, node]));
@@ -56,7 +63,7 @@ export async function readClusterFileNodes(
         const status = pin && statuses.get(pin.address);
         return pin && status ? { machine, pin, status } : [];
       });
-      const [first, ...others] = findWrongMachines({ name, otherRecords: record.listOthers() }, responding).values();
+      const [first, ...others] = findWrongMachines(expected, responding).values();
       return first === undefined ? ok(undefined) : err({ ...first, details: others.map(({ message }) => message) });
     },
   });

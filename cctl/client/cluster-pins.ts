@@ -1,4 +1,5 @@
 /** Finds the machines of a cluster file in the local node list. It changes nothing in the store. */
+import { assignHubAddresses } from "../../config/cluster/hub.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -6,6 +7,7 @@ import type { CctlContext } from "../cli/context.ts";
 import { findPinAtAddress, findRecordedPin, hasOtherRecordedMac, presumePinByName } from "../store/cluster-select.ts";
 import { type OpenRecord, openClusterRecord } from "../store/open-cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
+import { findHeldNetwork, listStoredHubAddresses, withoutPinsOf } from "../store/sites.ts";
 import { listReportedMacs } from "./identity.ts";
 import { IDENTITY_TIMEOUT_MS, queryNodeStatuses } from "./query-nodes.ts";
 
@@ -13,11 +15,14 @@ export interface ClusterPins {
   readonly record: OpenRecord;
   /** The machines in the file's order. `pin` is undefined if the machine is not in the local node list. */
   readonly machines: readonly { readonly machine: ClusterMachine; readonly pin: PinnedNode | undefined }[];
+  /** The tunnel address that the store expects each machine to have, by name. Empty if the file has no hub. */
+  readonly hubAddresses: ReadonlyMap<string, string>;
 }
 
 /**
  * A machine with an address is the node that is pinned there. One with only a MAC address is the node in the cluster's
- * record, or else the node of that name that reports this MAC address.
+ * record, or else the node of that name that reports this MAC address. Once a site has its tunnels, only they and the
+ * record count, because its LAN addresses and names may also be those of other sites.
  */
 export async function findClusterPins(
   context: CctlContext,
@@ -26,7 +31,24 @@ export async function findClusterPins(
   const [opened, known] = [await openClusterRecord(context, cluster), await context.store.nodes()];
   if (!opened.ok) return opened;
   if (!known.ok) return known;
-  const [record, pins] = [opened.value, known.value];
+  const record = opened.value;
+  const pins = withoutPinsOf(record.otherSites, known.value);
+  const assigned = assignHubAddresses(cluster, listStoredHubAddresses(cluster, record.get(), pins));
+  if (!assigned.ok) return assigned;
+  const hubAddresses = assigned.value;
+  const findTunnelPin = ({ name }: ClusterMachine): PinnedNode | undefined => {
+    const address = hubAddresses.get(name);
+    return address === undefined ? undefined : findPinAtAddress(pins, { name, address });
+  };
+  if (cluster.hub !== undefined && (findHeldNetwork(record.get()) || cluster.machines.some(findTunnelPin))) {
+    const own = record.get().hubNetwork === cluster.hub.network ? record.get() : { machines: {} };
+    const machines = cluster.machines.map((machine) => ({
+      machine,
+      pin: findTunnelPin(machine) ?? findRecordedPin(pins, own, machine),
+    }));
+    record.select(machines);
+    return ok({ record, machines, hubAddresses });
+  }
   const stored = cluster.machines.map((machine) => ({
     machine,
     pin: machine.address === undefined ? findRecordedPin(pins, record.get(), machine) : findPinAtAddress(pins, machine),
@@ -49,5 +71,5 @@ export async function findClusterPins(
     const mayPresume = pin === undefined && sought.has(machine.name) && !hasOtherRecordedMac(record.get(), machine);
     return { machine, pin: mayPresume ? presumePinByName(pins, identified, machine) : pin };
   });
-  return ok({ record, machines });
+  return ok({ record, machines, hubAddresses });
 }

@@ -1,16 +1,19 @@
 /** Checks that the nodes that respond are the machines, and the one cluster, that a command means. */
 import type { NodeAnswer } from "../../api/wire.ts";
+import { isInAnyRange } from "../../config/ip.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { shortenClusterId } from "../output/cluster-label.ts";
 import type { StoredClusterRecord } from "../store/cluster-record.ts";
 import type { ListedMachine } from "../store/cluster-select.ts";
 import type { PinnedNode } from "../store/pins.ts";
+import { type TunnelStatus, findReportedTunnel } from "./tunnel.ts";
 
 /** The default of `cluster.name`. */
 const DEFAULT_CLUSTER_NAME = "corium";
 
-export type IdentityStatus = Pick<NodeAnswer, "role" | "cluster" | "clusterID" | "macAddresses" | "setup">;
+export type IdentityStatus = Pick<NodeAnswer, "role" | "cluster" | "clusterID" | "macAddresses" | "setup"> &
+  TunnelStatus;
 
 export interface RespondingMachine {
   readonly machine: ListedMachine;
@@ -20,6 +23,7 @@ export interface RespondingMachine {
 
 export interface ExpectedCluster {
   readonly name: string;
+  readonly hubNetwork: string | undefined;
   /** The store's records of other clusters that have the same name. */
   readonly otherRecords: readonly StoredClusterRecord[];
 }
@@ -50,7 +54,10 @@ export function findWrongMachines<T extends RespondingMachine>(
 ): ReadonlyMap<T, AppError> {
   const checked = machines.map((one) => ({
     one,
-    mismatch: findMacMismatch(one) ?? findClusterNameMismatch(one, expected.name),
+    mismatch:
+      findOtherSite(one, findReportedTunnel(one.status)?.host, expected) ??
+      findMacMismatch(one) ??
+      findClusterNameMismatch(one, expected.name),
     otherRecord: findOtherRecord(one, expected),
   }));
   const trusted = checked.flatMap(({ one, mismatch, otherRecord }) =>
@@ -66,6 +73,22 @@ export function findWrongMachines<T extends RespondingMachine>(
 }
 
 const formatLabel = ({ machine, pin }: RespondingMachine): string => `${machine.name} (${pin.address})`;
+
+/** Returns an error if the machine's tunnel address shows that it stands at another site than the file's. */
+export function findOtherSite(
+  { pin }: RespondingMachine,
+  hubAddress: string | undefined,
+  { hubNetwork }: ExpectedCluster,
+): AppError | undefined {
+  if (hubNetwork === undefined || hubAddress === undefined || isInAnyRange([hubNetwork], hubAddress)) return undefined;
+  return appError(
+    "other-cluster",
+    `the machine at ${pin.address} belongs to another site: its tunnel address ${hubAddress} is not in ${hubNetwork}`,
+    {
+      hint: "use that site's file, or check your connection to the hub; to change hub.network, first apply the file without hub",
+    },
+  );
+}
 
 function findMacMismatch({ machine, pin, status }: RespondingMachine): AppError | undefined {
   const macs = listReportedMacs(status);

@@ -1,4 +1,4 @@
-/** Finds the known nodes behind addresses that are new in a cluster file. It changes nothing in the store. */
+/** Finds the machines of a cluster file at other addresses than their usual ones. It changes nothing in the store. */
 import { getMachineEndpoint } from "../../config/cluster/model.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { CctlContext } from "../cli/context.ts";
@@ -29,5 +29,27 @@ export async function followFileAddresses(
       ? pins.find(({ fingerprint }) => fingerprint === opened.value.fingerprint)
       : findRecordedPin(pins, record.get(), machine);
     return { machine, pin: moved && { ...moved, address: formatNodeAddress(address) } };
+  });
+}
+
+/** Returns the machines, each with another of its pins if it responds only there, as on the LAN while the hub is down. */
+export async function fallBackToLanPins(
+  { store, io, openConnection }: CctlContext,
+  { machines }: ClusterPins,
+): Promise<ClusterPins["machines"]> {
+  const known = await store.nodes();
+  if (!known.ok) return machines;
+  return mapConcurrently(machines, async ({ machine, pin }) => {
+    const others = known.value.filter((each) => each.fingerprint === pin?.fingerprint && each.address !== pin.address);
+    if (pin === undefined || others.length === 0) return { machine, pin };
+    for (const candidate of [pin, ...others]) {
+      const address = getMachineEndpoint(candidate);
+      const options = { fingerprint: pin.fingerprint, timeoutMs: PROBE_TIMEOUT_MS, signal: io.signal };
+      const opened = address && (await openConnection({ address, ...options }));
+      if (opened?.ok !== true) continue;
+      opened.value.close();
+      return { machine, pin: candidate };
+    }
+    return { machine, pin };
   });
 }

@@ -43,7 +43,11 @@ export async function sendRevocations(
   const body: RevokeCertificatesBody = { certificates: entries.map(({ issuer, serial }) => ({ issuer, serial })) };
   const response = await client.value.post(REVOKE_CERTIFICATES_ROUTE, body);
   if (response.ok) return ok(response.value.json);
-  return explainTooOld(response.error, "the node's release does not support certificate revocation", "upgrade the node, or switch it to a new CA with cctl pki rotate-ca");
+  return explainTooOld(
+    response.error,
+    "the node's release does not support certificate revocation",
+    "upgrade the node, or switch it to a new CA with cctl pki rotate-ca",
+  );
 }
 
 /** The request that follows will hit these errors too and report them itself. */

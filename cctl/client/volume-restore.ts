@@ -64,7 +64,12 @@ export async function sendWithPasswords<Json extends Pick<VolumeRestorePlan, "lo
   let passwords: RepositoryPasswords = {};
   for (let round = 0; round < MAX_UNLOCK_ROUNDS; round += 1) {
     const response = await send(passwords);
-    if (!response.ok) return explainTooOld(response.error, "the node's release cannot restore volumes", "upgrade it with `cctl upgrade`");
+    if (!response.ok)
+      return explainTooOld(
+        response.error,
+        "the node's release cannot restore volumes",
+        "upgrade it with `cctl upgrade`",
+      );
     const { locked } = response.value.json;
     if (locked.length === 0) return ok({ ...response.value, passwords });
     const key = await readKey(context);

@@ -29,5 +29,9 @@ export async function sendTaintsRequest(
 ): Promise<Result<KubernetesNodePlan, AppError>> {
   const sent = await controller.post(isDryRun ? "/v1/lifecycle/taints?dryRun=true" : "/v1/lifecycle/taints", body);
   if (sent.ok) return ok(sent.value.json);
-  return explainTooOld(sent.error, `${controller.label} runs a release that cannot change a worker's taints`, `upgrade it first: cctl upgrade ${controller.name} BUNDLE`);
+  return explainTooOld(
+    sent.error,
+    `${controller.label} runs a release that cannot change a worker's taints`,
+    `upgrade it first: cctl upgrade ${controller.name} BUNDLE`,
+  );
 }

@@ -10,14 +10,17 @@ import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import { checkPhases, withChangeRecord } from "../engine/execute.ts";
 import { formatLabels } from "../engine/model.ts";
+import { listHubPeers } from "../output/hub-peers.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { createApplyRun, executeClusterPlan } from "./execute.ts";
+import { saveAppliedTunnels } from "./hub-store.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
 import { type ClusterPlan, problemFromError } from "./model.ts";
 import {
   formatClusterPlan,
   formatLeftAlone,
   formatNodeWarnings,
+  formatPeersForHub,
   formatResult,
   isPlanRefused,
   listRefusingNodes,
@@ -92,6 +95,11 @@ async function planAndApply(
     return planAndApply(context, { ...session, waitMs }, options);
   }
 
+  const saved = await saveAppliedTunnels(session, plan);
+  if (!saved.ok) return saved;
+  const peers = listHubPeers(session.record.get().machines);
+  if (context.output === "text") print(formatPeersForHub(plan, peers));
+
   // The kubeconfig is written even if a machine is unhealthy, because it helps to find the cause.
   const verified = await verifyMachines(session, plan);
   const kubeconfig = options.kubeconfig ?? `${session.record.localName()}.kubeconfig`;
@@ -105,7 +113,7 @@ async function planAndApply(
       [formatResult(plan, outcome), ...record, formatLeftAlone(plan), formatNextSteps(options, kubeconfig)].join(""),
     );
   }
-  printJson(outcome, { kubeconfig, changes: changes.list() });
+  printJson(outcome, { kubeconfig, changes: changes.list(), ...(plan.cluster.hub && { peers }) });
   return ok(cctlExitCodes.done);
 }
 

@@ -2,6 +2,7 @@
  * Finds, trusts and claims every machine of the file. A claim carries no document, so it starts nothing and writes no
  * disk of a machine that runs from boot media.
  */
+import { isInHubNetwork } from "../../config/cluster/hub.ts";
 import { type ClusterMachine, getMachineEndpoint } from "../../config/cluster/model.ts";
 import { lockedNodeError } from "../../lib/client/connection.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
@@ -17,7 +18,8 @@ import { proveBootedFromMedia } from "../media/prove.ts";
 import { findRecordedPin } from "../store/cluster-select.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import { withUnsavedNode } from "../store/store.ts";
-import { type Responder, listCandidateAddresses, probeAddresses, probeFormerAddresses } from "./locate.ts";
+import { probeRoutesToMachine } from "./hub-locate.ts";
+import { type Responder, probeAddresses, probeFormerAddresses } from "./locate.ts";
 import { type ApplyRequest, type FoundMachine, type Trust, isNamedIn } from "./model.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
 import { mapConcurrently } from "../client/many-nodes.ts";
@@ -89,7 +91,7 @@ const toPin = ({ address, fingerprint }: Responder): PinnedNode => ({
  * The machine may still be the wrong one, so it gets no name and replaces no pin.
  */
 async function saveFirstTrust(
-  { context: { store, clock }, record }: ApplySession,
+  { context: { store, clock }, cluster, record }: ApplySession,
   machine: ClusterMachine,
   responder: Responder,
   trust: Trust,
@@ -97,9 +99,12 @@ async function saveFirstTrust(
   const { address, fingerprint } = toPin(responder);
   const pins = await store.nodes();
   if (!pins.ok || trust.kind === "pin" || pins.value.some((pin) => pin.fingerprint === fingerprint)) return pins;
-  const place = machine.address === undefined ? { host: responder.address.host } : { address: machine.address };
+  // Behind a hub, this may be another site's machine at the same LAN address, which must leave no trace in the record.
+  const isTaken = cluster.hub !== undefined && record.get().machines[machine.name]?.wasInService === true;
+  const found = isInHubNetwork(cluster.hub?.network, address) ? {} : { host: responder.address.host };
+  const place = machine.address === undefined ? found : { address: machine.address };
   // The reason is saved before the pin, so that a later run can still say what was trusted.
-  const saved = await record.save([[machine.name, { ...place, trust: { ...trust, fingerprint } }]]);
+  const saved = await record.save(isTaken ? [] : [[machine.name, { ...place, trust: { ...trust, fingerprint } }]]);
   const isAddressFree = pins.value.every((pin) => pin.address !== address);
   return saved.ok && isAddressFree ? store.pin({ address, fingerprint }, clock) : saved;
 }
@@ -129,8 +134,7 @@ async function lookForMachine(session: ApplySession, machine: ClusterMachine): P
   const { context, netboot, report } = session;
   const pins = await context.store.nodes();
   if (!pins.ok) return pins;
-  const addresses = listCandidateAddresses(session, machine, pins.value);
-  const listed = await probeAddresses(session, addresses);
+  const { addresses, responders: listed } = await probeRoutesToMachine(session, machine, pins.value);
   const responders = listed.length > 0 ? listed : await probeFormerAddresses(session, machine, pins.value);
   const mac = netboot === undefined ? undefined : machine.mac;
   for (const responder of responders) {
@@ -149,7 +153,7 @@ async function lookForMachine(session: ApplySession, machine: ClusterMachine): P
 
 /** Trusts a responder that is pinned or proves that it booted from our media. Any other is returned without `trust`. */
 async function recognizeResponder(
-  { context, record, report, initialPins, request }: ApplySession,
+  { context, cluster, record, report, initialPins, request }: ApplySession,
   machine: ClusterMachine,
   responder: Responder,
 ): Promise<Result<Sighting, AppError>> {
@@ -174,7 +178,9 @@ async function recognizeResponder(
   if (!proof.ok || proof.value === undefined) return ok(seen);
   // Anyone with a copy of the media can give the proof, and a new machine gets a join token.
   const replaced = findRecordedPin(pins.value, record.get(), { name: machine.name }) ?? initialPins.get(machine.name);
-  const wasInService = record.get().machines[machine.name]?.wasInService === true;
+  // A record with another hub network may be another site's. findStrangerOnLan checks again once that is known.
+  const isSameSite = record.get().hubNetwork === cluster.hub?.network;
+  const wasInService = isSameSite && record.get().machines[machine.name]?.wasInService === true;
   if (replaced !== undefined && wasInService && !isNamedIn(request.replace, machine))
     return replacedNodeFailure(machine, responder, replaced, request);
   report(machine.name, `booted from your media, at ${where}`);
@@ -238,6 +244,10 @@ function notRespondingFailure(
   const seen = `machines that tried to boot from the network, but are not in the file: ${others.join(", ")}`;
   const hasOthers = missing.length + request.skip.size < cluster.machines.length;
   const skipHint = `; to change only the others: ${request.command} --skip ${missing.map(({ machine }) => machine.name).join(",")}`;
+  if (cluster.hub !== undefined)
+    details.push(
+      `away from the site, this computer needs a route to ${cluster.hub.network}, and the hub needs the peers that \`cctl cluster peers\` prints`,
+    );
   return fail("unreachable", "timed out waiting for these machines", {
     details: others.length === 0 ? details : [...details, seen],
     hint: `check that each is powered on and has the address or mac in the file; --timeout sets how long to wait${hasOthers ? skipHint : ""}`,

@@ -96,6 +96,8 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
     changes: createChangeRecord(),
     initialStatuses: new Map(),
     initialPins: new Map(machines.map(({ machine, pin }) => [machine.name, pin])),
+    expectedHubAddresses: found.value.hubAddresses,
+    clients: new Map(),
     installedMacs,
     waitMs,
     report,

@@ -1,4 +1,10 @@
 /** Collects what the file leaves out, such as mesh keys and addresses, and renders every machine's document. */
+import {
+  assignHubAddresses,
+  findDocumentHubAddress,
+  isInHubNetwork,
+  withHubTunnels,
+} from "../../config/cluster/hub.ts";
 import { assignMeshAddresses } from "../../config/cluster/mesh.ts";
 import { getMachineEndpoint } from "../../config/cluster/model.ts";
 import { type MachineFacts, findDocumentMeshAddress, renderMachineDocuments } from "../../config/cluster/render.ts";
@@ -52,8 +58,9 @@ export async function renderDocuments(
   const keys = collectResults(await mapConcurrently(machines, (one) => readMeshPublicKey(session, one)));
   if (!keys.ok) return keys;
   const facts = new Map<string, MachineFacts>();
-  for (const [index, { machine, pin, status, current }] of machines.entries()) {
-    const host = getMachineEndpoint({ address: machine.address ?? pin.address })?.host;
+  for (const [index, one] of machines.entries()) {
+    const { machine, status, current } = one;
+    const host = findLanHost(session, machine.name, machine.address ?? one.pin.address);
     // The document of the controller that created the cluster has no join, which a worker needs.
     const isUsable = status.bootstrapped && (machine.role !== "worker" || status.role === "worker");
     facts.set(machine.name, {
@@ -65,10 +72,14 @@ export async function renderDocuments(
   }
   // A skipped machine gets no key here, because the recorded one may be old. Its peers keep the entry that they have.
   for (const { name, address = initialPins.get(name)?.address } of skipped) {
-    const host = address === undefined ? record.get().machines[name]?.host : getMachineEndpoint({ address })?.host;
-    facts.set(name, { host, meshAddress: addresses.value.get(name) });
+    facts.set(name, { host: findLanHost(session, name, address), meshAddress: addresses.value.get(name) });
   }
-  const rendered = renderMachineDocuments(cluster, { founder, machines: facts });
+  const hubAddresses = assignHubAddresses(
+    cluster,
+    listKnownAddresses(session, machines, "hubAddress", findDocumentHubAddress),
+  );
+  if (!hubAddresses.ok) return hubAddresses;
+  const rendered = renderMachineDocuments(withHubTunnels(cluster, hubAddresses.value), { founder, machines: facts });
   if (!rendered.ok) return rendered;
   const texts = new Map(rendered.value.map(({ machine, text }) => [machine.name, text]));
   // An earlier run may have removed a machine from the cluster, but not yet from its peers.
@@ -84,6 +95,16 @@ export async function renderDocuments(
     }),
   );
 }
+
+/** The machines cannot reach each other at their tunnel addresses. */
+const findLanHost = (
+  { cluster, record }: ApplySession,
+  name: string,
+  address: string | undefined,
+): string | undefined =>
+  address === undefined || isInHubNetwork(cluster.hub?.network, address)
+    ? record.get().machines[name]?.host
+    : getMachineEndpoint({ address })?.host;
 
 /** Returns the entry that identifies the machine in the cluster's record. */
 export function toMachineRecord(one: RenderedMachine): MachineRecord {
@@ -112,20 +133,31 @@ function parseRendered({ machine, current }: InspectedMachine, text: string): Re
 }
 
 /** The address in a machine's own document wins over the record, which may be missing or belong to an earlier cluster. */
-function listKnownMeshAddresses(
-  { cluster, record }: ApplySession,
+function listKnownAddresses(
+  { record }: ApplySession,
   machines: readonly InspectedMachine[],
-  absent: OtherMachines["absent"],
-): ReadonlyMap<string, string> {
+  field: "meshAddress" | "hubAddress",
+  findAddress: (document: Document) => string | undefined,
+): Map<string, string> {
   const known = new Map<string, string>();
   for (const { machine, current } of machines) {
-    const address = current && findDocumentMeshAddress(cluster, current.document);
+    const address = current && findAddress(current.document);
     if (address !== undefined) known.set(machine.name, address);
   }
   const taken = new Set(known.values());
-  for (const [name, { meshAddress }] of Object.entries(record.get().machines)) {
-    if (meshAddress !== undefined && !known.has(name) && !taken.has(meshAddress)) known.set(name, meshAddress);
+  for (const [name, { [field]: address }] of Object.entries(record.get().machines)) {
+    if (address !== undefined && !known.has(name) && !taken.has(address)) known.set(name, address);
   }
+  return known;
+}
+
+function listKnownMeshAddresses(
+  session: ApplySession,
+  machines: readonly InspectedMachine[],
+  absent: OtherMachines["absent"],
+): ReadonlyMap<string, string> {
+  const { cluster } = session;
+  const known = listKnownAddresses(session, machines, "meshAddress", (each) => findDocumentMeshAddress(cluster, each));
   if (absent?.length === 0) return known;
   // Without a record, the address of a member that has left the file is known only from its peers.
   const peerRanges = machines.flatMap(

@@ -42,7 +42,7 @@ export async function dryRunMove(
   if (found === undefined || current === undefined) return ok(one);
   const listed = getMachineEndpoint(machine);
   const place = listed ?? found;
-  const isAway = formatNodeAddress(place) !== pin.address;
+  const isAway = one.isThroughTunnel !== true && formatNodeAddress(place) !== pin.address;
   const move: MachineMove = { place, kind: "links", isStopped: false };
   if (!isAway && hasUnconfirmedMove(one, current.document, place.host, request))
     return ok(requireFlag({ ...one, problems: [] }, { ...move, kind: "unconfirmed" }, request));

@@ -24,6 +24,7 @@ import {
   planProblem,
   problemFromError,
 } from "./model.ts";
+import { explainTunnelRefusal, toTunnelFields } from "./plan-tunnel.ts";
 import type { ReadSecret } from "./secrets.ts";
 import { findMemberOfName, isBeingSetUp } from "./select.ts";
 import type { ApplySession } from "./session.ts";
@@ -91,6 +92,7 @@ async function dryRunMachine(
   const body = {
     document: text,
     ...toGrowFields(one, endpoint, request),
+    ...toTunnelFields(one, request),
     ...(runsControlPlane(one) && { coordinated: true }),
     ...(request.acknowledgesPatch && { acknowledge: true }),
   };
@@ -114,7 +116,9 @@ async function dryRunMachine(
   if (!response.ok) {
     if (hasErrorCode(response.error, "unreachable", "interrupted", "not-authorised")) return response;
     const refusal =
-      explainGrowRefusal(one, endpoint, response.error, request) ?? explainRefusal(one, response.error, request);
+      explainGrowRefusal(one, endpoint, response.error, request) ??
+      explainTunnelRefusal(one, response.error, request) ??
+      explainRefusal(one, response.error, request);
     return ok({ ...one, action, secrets, problems: [...problems, refusal] });
   }
   const answer = response.value.json;

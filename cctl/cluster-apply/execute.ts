@@ -35,7 +35,7 @@ export async function executeClusterPlan(session: ApplySession, plan: ClusterPla
     "roll-back": rollBackInterruptedChanges,
     drain: drainMachines,
     reset: (run, phase) => resetMachines(session, run, phase),
-    move: executeMoves,
+    move: (run, phase) => executeMoves(session, run, phase),
     "reboot-moved": executeReboots,
     "store-secrets": storeSecrets,
     backup: backUpControllers,

@@ -18,6 +18,7 @@ export const REQUEST_FLAGS: readonly FlagSpec[] = [
   nameFlag("move", "Move this machine to its new address, keeping its data"),
   nameFlag("skip", "Leave out this machine, which is off; the next run catches it up"),
   { name: "grow", help: "Back up a cluster with one controller, then give it the file's virtual IP" },
+  { name: "tunnel", help: "Allow adding, changing or removing tunnels on machines in service" },
   { name: "parallel", value: "N", help: "Change this many workers at a time (default 10; more above 200)" },
   { name: "confirm-within", value: "DURATION", help: "Roll a change back unless it ends in time (default 30m)" },
   { name: "own-patch", help: "Allow a k0s patch that overrides settings managed by Corium" },
@@ -42,6 +43,7 @@ export function readApplyRequest(args: ParsedArguments, cluster: ClusterFile): R
     command: formatCommand(args),
     file: flags.get("file") ?? "",
     grows: flags.has("grow"),
+    changesTunnels: flags.has("tunnel"),
     remove: readNames(args, "remove"),
     // A skipped machine is not touched, whatever another flag says.
     replace: new Set([...readNames(args, "replace")].filter((name) => !skip.has(name))),

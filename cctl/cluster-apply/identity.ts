@@ -1,25 +1,32 @@
 /** Checks that `cctl cluster apply` has found the machines of its file, before it names or plans any of them. */
+import { findDocumentHubAddress, isInHubNetwork } from "../../config/cluster/hub.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import {
   type ExpectedCluster,
+  findOtherSite,
   findWrongMachines,
   formatCorrectEntryHint,
   listReportedMacs,
 } from "../client/identity.ts";
-import type { PinnedNode } from "../store/pins.ts";
 import { type InspectedMachine, type PlannedMachine, planProblem, problemFromError } from "./model.ts";
+import { type SiteFacts, findStrangerOnLan, findUncheckedAddress } from "./plan-tunnel.ts";
 import { isBeingSetUp } from "./select.ts";
 
 /** Returns the machines that are not the ones in the file, with the evidence as their problems. */
 export function listMisidentifiedMachines(
   expected: ExpectedCluster,
   machines: readonly InspectedMachine[],
-  pins: readonly PinnedNode[],
+  site: SiteFacts,
 ): readonly PlannedMachine[] {
   const wrong = findWrongMachines(expected, machines);
   return machines.flatMap((one): PlannedMachine | [] => {
-    const error = wrong.get(one);
-    const problem = findOtherDocument(one) ?? (error && problemFromError(error)) ?? findNamesake(one, pins);
+    const error = findOtherSite(one, findDocumentHubAddress(one.current?.document), expected) ?? wrong.get(one);
+    const problem =
+      findOtherDocument(one) ??
+      (error && problemFromError(error)) ??
+      findNamesake(one, site) ??
+      findStrangerOnLan(one, site) ??
+      findUncheckedAddress(one, site);
     if (problem === undefined) return [];
     return { ...one, action: "none", text: "", document: one.machine.settings, secrets: {}, problems: [problem] };
   });
@@ -44,10 +51,12 @@ function findOtherDocument(one: InspectedMachine): Finding | undefined {
 }
 
 /** Two sites from one template differ in no name, so only the pin or a MAC address shows that they traded addresses. */
-function findNamesake({ machine, pin, status }: InspectedMachine, pins: readonly PinnedNode[]): Finding | undefined {
+function findNamesake({ machine, pin, status }: InspectedMachine, { cluster, pins }: SiteFacts): Finding | undefined {
+  const own = pins.filter(({ fingerprint }) => fingerprint === pin.fingerprint);
+  if (own.some(({ address }) => isInHubNetwork(cluster.hub?.network, address))) return undefined;
   if (machine.mac !== undefined && listReportedMacs(status) !== undefined) return undefined;
   const expected = pins.find(({ address, name }) => address === pin.address && name === machine.name);
-  const found = pins.find(({ fingerprint }) => fingerprint === pin.fingerprint);
+  const [found] = own;
   if (expected === undefined || found === undefined || expected.fingerprint === pin.fingerprint) return undefined;
   return planProblem(
     "other-machine",

@@ -1,17 +1,21 @@
 /** Gets a kubeconfig from the cluster's controllers: a revocable one, or the emergency key from an older release. */
 import { type KubeconfigGrantsAnswer, MAX_KUBECONFIG_LIFETIME_SECONDS } from "../../api/kubeconfigs.ts";
 import type { KubeconfigAnswer } from "../../api/wire.ts";
+import { findDocumentHubAddress } from "../../config/cluster/hub.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { createNodeClient, type NodeClient } from "../client/client.ts";
+import type { NodeClient } from "../client/client.ts";
 import { isUnknownRoute } from "../client/too-old.ts";
+import { routeKubeconfigThroughTunnel } from "../client/tunnel.ts";
 import { type KubeconfigLogin, findKubeconfigLogin } from "./kubeconfig-credentials.ts";
 import { type ClusterPlan, isController } from "./model.ts";
+import { type ApplySession, findCurrentClient } from "./session.ts";
 
 interface Controller {
   readonly name: string;
   readonly client: NodeClient;
+  readonly hubAddress: string | undefined;
 }
 
 export interface KubeconfigSource {
@@ -36,20 +40,15 @@ const noKubeconfigFailure = (cause: AppError): Result<never, AppError> =>
 
 /** Falls back to the emergency key only if every controller that responds runs an older release. */
 export async function findKubeconfigSource(
-  context: CctlContext,
-  { machines }: ClusterPlan,
+  session: ApplySession,
+  { cluster, machines }: ClusterPlan,
 ): Promise<Result<KubeconfigSource, AppError>> {
-  const pins = await context.store.nodes();
-  if (!pins.ok) return pins;
-  const controllers: Controller[] = [];
+  const controllers = machines.filter(isController).map((one) => ({
+    name: one.machine.name,
+    client: findCurrentClient(session, one),
+    hubAddress: cluster.hub && findDocumentHubAddress(one.document),
+  }));
   const errors: AppError[] = [];
-  for (const { pin, machine } of machines.filter(isController)) {
-    // A machine may have taken another address during its first boot.
-    const named = pins.value.find(({ fingerprint, name }) => fingerprint === pin.fingerprint && name !== undefined);
-    const client = await createNodeClient(context, (named ?? pin).address);
-    if (client.ok) controllers.push({ name: machine.name, client: client.value });
-    else errors.push(client.error);
-  }
   const older: Controller[] = [];
   for (const [index, controller] of controllers.entries()) {
     const listed = await controller.client.get("/v1/kubeconfigs");
@@ -67,7 +66,7 @@ export async function issueKubeconfig(
   { controllers, listed }: KubeconfigSource,
 ): Promise<Result<IssuedKubeconfig, AppError>> {
   let cause = NO_CONTROLLER;
-  for (const { name, client } of controllers) {
+  for (const { name, client, hubAddress } of controllers) {
     const response =
       listed === undefined
         ? await client.get("/v1/kubeconfig")
@@ -76,7 +75,8 @@ export async function issueKubeconfig(
       if (!isUnknownRoute(response.error)) cause = response.error;
       continue;
     }
-    const answer = response.value.json;
+    const { json } = response.value;
+    const answer = hubAddress === undefined ? json : routeKubeconfigThroughTunnel(json, hubAddress);
     const authority = /certificate-authority-data: *([\w+/=]+)/.exec(answer.kubeconfig)?.[1] ?? "";
     const login = findKubeconfigLogin(answer.kubeconfig, authority, clock.nowMs());
     if (login?.status === "usable") return ok({ ...answer, authority, login, client });

@@ -14,6 +14,7 @@ import {
   type IssuedKubeconfig,
   issueKubeconfig,
 } from "./kubeconfig-source.ts";
+import { withProbesAtReachedAddresses } from "./kubeconfig-tunnel.ts";
 import { type ClusterPlan, isController } from "./model.ts";
 import type { ApplySession } from "./session.ts";
 
@@ -51,12 +52,12 @@ export async function writeKubeconfig(
   plan: ClusterPlan,
   path: string,
 ): Promise<Result<unknown, AppError>> {
-  const { context } = session;
+  const context = withProbesAtReachedAddresses(session, plan);
   const { files, io, clock } = context;
   const read = await files.readText(path);
   if (!read.ok && read.error.code !== "ENOENT") return read;
   const existing = read.ok ? read.value : undefined;
-  const source = await retry(context, () => findKubeconfigSource(context, plan), isKubernetesUp);
+  const source = await retry(context, () => findKubeconfigSource(session, plan), isKubernetesUp);
   if (io.signal.aborted) return fail("interrupted", "interrupted");
   if (!source.ok) return source;
   const { listed } = source.value;
@@ -147,7 +148,9 @@ async function chooseFile(
   if (reached.ok && isBypassing)
     return {
       reached,
-      replacedBecause: `named one controller instead of the cluster's endpoint ${issued.route.server}`,
+      replacedBecause: hasOwnRouting(issued.route)
+        ? `did not use the tunnel to ${issued.route.server}`
+        : `named one controller instead of the cluster's endpoint ${issued.route.server}`,
     };
   // The cluster may have come back between the two attempts.
   const last = !first.ok && reached.ok ? await probe(own) : first;
@@ -165,8 +168,9 @@ const hasOwnRouting = ({ tlsServerName, proxyUrl }: ApiServerRoute): boolean =>
 const isTunnelled = (route: ApiServerRoute): boolean =>
   hasOwnRouting(route) || /^(localhost|127\.[\d.]+|::1)$/.test(hostOf(route.server));
 
-/** Returns true if the route leads straight to one controller although the cluster has another endpoint. */
-function bypassesEndpoint(own: ApiServerRoute, { machines }: ClusterPlan): boolean {
+/** Returns true if the route leads straight to one controller although the cluster has another endpoint, or past its hub. */
+function bypassesEndpoint(own: ApiServerRoute, { cluster, machines }: ClusterPlan): boolean {
+  if (cluster.hub !== undefined) return !isTunnelled(own);
   const controllers = machines.filter(isController);
   const host = hostOf(own.server);
   const endpoints = controllers.flatMap(({ document }) => document.cluster.endpoint ?? getVirtualIp(document.ha) ?? []);

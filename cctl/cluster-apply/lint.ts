@@ -172,7 +172,9 @@ function lintLastController(snapshot: ClusterSnapshot): readonly Finding[] {
 /** Without a virtual IP or a load balancer, the endpoint is the address of one controller. */
 function lintEndpointHolder({ departures, machines }: ClusterSnapshot): readonly Finding[] {
   const endpoint = machines.find(runsControlPlane)?.current?.document.cluster.endpoint;
-  const isKept = machines.some((one) => isController(one) && getMachineEndpoint(one.pin)?.host === endpoint);
+  const isKept = machines.some(
+    (one) => isController(one) && getMachineEndpoint(one.isThroughTunnel ? one.machine : one.pin)?.host === endpoint,
+  );
   const holder = departures.find(({ member, traces }) => member?.isController === true && traces.host === endpoint);
   if (endpoint === undefined || holder === undefined || isKept) return [];
   const message = `cannot remove ${holder.name}: its address ${endpoint} is the cluster's endpoint, which all nodes connect to`;

@@ -21,6 +21,7 @@ export interface ApplyRequest {
   /** The path of the cluster file, as typed. */
   readonly file: string;
   readonly grows: boolean;
+  readonly changesTunnels: boolean;
   readonly remove: ReadonlySet<string>;
   readonly replace: ReadonlySet<string>;
   readonly skip: ReadonlySet<string>;
@@ -46,6 +47,8 @@ export interface FoundMachine {
 export interface InspectedMachine extends FoundMachine, NodeSnapshot {
   /** True if the cluster's record has this machine's name at the address where it responds. */
   readonly isAtRecordedHost?: boolean;
+  /** True if cctl reaches the machine through the hub, so that its pin says nothing about its LAN address. */
+  readonly isThroughTunnel?: boolean;
 }
 
 /**

@@ -11,13 +11,18 @@ import { forEachNode } from "../engine/for-each-node.ts";
 import type { Run } from "../engine/run.ts";
 import type { MachinePhase, MovePhase, MovingMachine, PlannedMachine } from "./model.ts";
 import { interruptsController } from "./plan-move.ts";
+import type { ApplySession } from "./session.ts";
 
 /** The previous controller may have come back only a moment ago. */
 const QUORUM_RETRY = { retryForMs: 2 * 60_000 };
 /** A server may take this long to reboot. */
 const REBOOT_TIMEOUT_MS = 15 * 60_000;
 
-export async function executeMoves(run: Run, { nodes }: MovePhase): Promise<Result<void, AppError>> {
+export async function executeMoves(
+  { record }: ApplySession,
+  run: Run,
+  { nodes }: MovePhase,
+): Promise<Result<void, AppError>> {
   const moved = new Set<string>();
   const failures = await forEachNode(run, nodes, {
     stopsController: interruptsController,
@@ -30,7 +35,9 @@ export async function executeMoves(run: Run, { nodes }: MovePhase): Promise<Resu
       if (result.ok) run.changes.set(node, "move", `to ${to} done`);
       else if (hasErrorCode(result.error, "rolled-back")) run.changes.set(node, "move", "failed and was rolled back");
       else if (result.error.message.includes("nothing was changed")) run.changes.set(node, "move", undefined);
-      return result;
+      // The next plan cannot see the new address if it finds the machine through its tunnel.
+      const host = node.machine.address === undefined ? node.move.to : undefined;
+      return result.ok && host !== undefined ? record.save([[node.machine.name, { host }]]) : result;
     },
   });
   return failuresToResult(failures, (label) => `failed to move ${label}`);
@@ -60,7 +67,8 @@ async function moveMachine(
   const target = { address: getMachineEndpoint(pin) ?? move.place, pinned: client.pin };
   const controllers = run.controllers.flatMap((one) => (moved.has(one.label) ? [] : one.client));
   run.changes.set(node, "move", "started; unless it was confirmed, it rolls back automatically");
-  return moveNode(run.context, { target, place: move.place, body, plan: plan.value, controllers });
+  const place = node.isThroughTunnel === true ? target.address : move.place;
+  return moveNode(run.context, { target, place, body, plan: plan.value, controllers });
 }
 
 export async function executeReboots(

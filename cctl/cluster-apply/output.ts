@@ -1,9 +1,10 @@
 /** Formats the plan and the result of `cctl cluster apply`. Control characters in text from the nodes are escaped. */
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
+import { type HubPeer, formatHubPeers } from "../output/hub-peers.ts";
 import { listVolumeRestoreLines } from "../output/volume-restore.ts";
 import { TWO_CONTROLLERS_NOTE } from "../cluster/controllers.ts";
-import type { RunNode } from "../engine/model.ts";
+import { type RunNode, formatLabels } from "../engine/model.ts";
 import { describeMediaTrust } from "../media/model.ts";
 import { formatClusterLabel } from "../output/cluster-label.ts";
 import { formatFirstBootPlan } from "../output/first-boot.ts";
@@ -28,6 +29,9 @@ import { canDrain } from "./plan.ts";
 
 const SHARED_NAME_NOTE =
   "you already have a cluster of this name, and this plan creates a separate one; to tell them apart, choose another name in cluster.name";
+
+const REJOIN_ON_LAN_NOTE =
+  "it cannot join again through the tunnel, which the reset cuts; you must then run this command on the site's LAN";
 
 const formatNamesAndAddresses = (machines: readonly PlannedMachine[]): string =>
   machines.map(({ machine, pin }) => `${machine.name} (${escapeControlChars(pin.address)})`).join(", ");
@@ -90,14 +94,15 @@ function explainMissingReset({ flag, member }: Departure, { machines }: ClusterP
 
 function formatDeparture(one: Departure, plan: ClusterPlan, paint: Colorizer): readonly string[] {
   const { label, pin, reset, member, problems } = one;
-  const isInPlace = plan.machines.some((machine) => machine.label === label && machine.action === "replace");
-  const goal = problems.length > 0 ? paint("refused", "red") : isInPlace ? "reset, then join again" : "remove";
+  const inPlace = plan.machines.find((machine) => machine.label === label && machine.action === "replace");
+  const goal = problems.length > 0 ? paint("refused", "red") : inPlace ? "reset, then join again" : "remove";
   const notes = [
     ...(reset === undefined ? [explainMissingReset(one, plan)] : []),
     ...(reset !== undefined && member?.node !== undefined && !canDrain(plan, one)
       ? ["its pods are stopped without a drain, because it is not Ready or no other node can take them"]
       : []),
-    ...(isInPlace && reset?.plan.keepsClaim !== true ? ["you will need the new claim code from its console"] : []),
+    ...(inPlace && reset?.plan.keepsClaim !== true ? ["you will need the new claim code from its console"] : []),
+    ...(inPlace?.isThroughTunnel === true ? [REJOIN_ON_LAN_NOTE] : []),
   ];
   return [
     `${paint(escapeControlChars(label), "bold")}${pin === undefined ? "" : ` (${escapeControlChars(pin.address)})`}: ${goal}`,
@@ -214,6 +219,19 @@ export function formatResult(plan: ClusterPlan, outcome: "planned" | "unchanged"
       ? `${other === "" ? "its" : "the other"} machine is ${state} and matches`
       : `${count === 2 ? "both" : `all ${count}`} ${other}machines are ${state} and match`;
   return `cluster ${escapeControlChars(plan.cluster.name)}: ${outcome === "applied" ? "applied" : "no change"}; ${machines} the file\n`;
+}
+
+/** The hub is known to have the right peers only if every machine responded through it, and none has left. */
+export function formatPeersForHub({ cluster, machines, departures }: ClusterPlan, peers: readonly HubPeer[]): string {
+  const unchecked = machines.filter(({ isThroughTunnel }) => isThroughTunnel !== true);
+  if (cluster.hub === undefined || unchecked.length + departures.length === 0) return "";
+  const { endpoint, network } = cluster.hub;
+  const note = `Reached on the LAN, so their tunnels are not checked: ${formatLabels(unchecked)}\n`;
+  return [
+    `\nThe kubeconfig and the nodes' names use the tunnel. The hub ${endpoint} needs exactly these peers in ${network}:\n\n`,
+    formatHubPeers(cluster.name, peers),
+    unchecked.length === 0 ? "" : note,
+  ].join("");
 }
 
 function explainNextPlan(plan: ClusterPlan): string {

@@ -16,6 +16,7 @@ import {
 } from "./model.ts";
 import { changesOnlyNode, updateKubernetesNodes } from "./plan-labels.ts";
 import { hasMove, moveMachines, openFirewalls, rebootMovedMachines } from "./plan-move.ts";
+import { toTunnelFields } from "./plan-tunnel.ts";
 
 const DEFAULT_BATCH_SIZE = 10;
 /** By default the batches grow so that there are no more than this, which keeps a change within its time limit. */
@@ -140,7 +141,7 @@ function changeDocuments(snapshot: ClusterSnapshot): RollingChangePhase {
   const changed = machines.filter(
     (one) => (one.action === "change" && hasOwnChange(one) && !changesOnlyNode(one)) || isGrowing(one),
   );
-  const all = toNodeChanges(snapshot, changed, ({ text }) => ({ document: text }));
+  const all = toNodeChanges(snapshot, changed, (one) => ({ document: one.text, ...toTunnelFields(one, request) }));
   const holdsVip = ({ status }: NodeChange): number => Number(status.ha?.holder === true);
   const controllers = all.filter(runsControlPlane).toSorted((a, b) => holdsVip(a) - holdsVip(b));
   const workers = all.filter((one) => !runsControlPlane(one));

@@ -93,6 +93,7 @@ function recordDeparture(
   { record, cluster }: ApplySession,
   { name, recordAfter }: Departure,
 ): Promise<Result<unknown, AppError>> {
+  const entry = { ...recordAfter, hubPublicKey: undefined };
   const names = [...cluster.machines.map((machine) => machine.name), ...Object.keys(record.get().machines)];
-  return record.save([[names.find((each) => each.toLowerCase() === name) ?? name, recordAfter]]);
+  return record.save([[names.find((each) => each.toLowerCase() === name) ?? name, entry]]);
 }

@@ -4,12 +4,13 @@ import type { ClusterFile } from "../../config/cluster/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
+import type { NodeClient } from "../client/client.ts";
 import type { ReportProgress } from "../engine/progress.ts";
 import type { ChangeRecord } from "../engine/record.ts";
 import type { NetbootServer } from "../netboot/model.ts";
 import type { OpenRecord } from "../store/open-cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
-import type { ApplyRequest } from "./model.ts";
+import type { ApplyRequest, FoundMachine } from "./model.ts";
 import type { VolumeDataOptions } from "../client/volume-restore.ts";
 
 export interface ApplySession {
@@ -25,6 +26,10 @@ export interface ApplySession {
   readonly initialStatuses: Map<string, NodeAnswer>;
   /** The pin that each machine had when the run started, by its name in the file. */
   readonly initialPins: ReadonlyMap<string, PinnedNode | undefined>;
+  /** The tunnel address at which to look for each machine, by its name in the file. */
+  readonly expectedHubAddresses: ReadonlyMap<string, string>;
+  /** The client for the address at which each machine last responded, by its name in the file. */
+  readonly clients: Map<string, NodeClient>;
   readonly netboot: NetbootServer | undefined;
   /** The MAC addresses of the machines that the network boot server sends to their disks. */
   readonly installedMacs: Set<string>;
@@ -32,6 +37,10 @@ export interface ApplySession {
   readonly waitMs: number;
   readonly report: ReportProgress;
 }
+
+/** A machine may have taken another address since the plan was made, during its first boot. */
+export const findCurrentClient = ({ clients }: ApplySession, { machine, client }: FoundMachine): NodeClient =>
+  clients.get(machine.name) ?? client;
 
 export const interruptedFailure = (): Result<never, AppError> =>
   fail("interrupted", "interrupted; the machines go on with what they have already started", {

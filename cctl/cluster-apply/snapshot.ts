@@ -9,6 +9,7 @@ import { findAndClaimMachines } from "./claim.ts";
 import { checkDepartures, findDepartures, toDepartureInPlace } from "./departures.ts";
 import { type RenderedMachine, renderDocuments, toMachineRecord } from "./documents.ts";
 import { dryRunMachines } from "./dry-run.ts";
+import { saveFoundTunnels } from "./hub-store.ts";
 import { listMisidentifiedMachines } from "./identity.ts";
 import { inspectMachines } from "./inspect.ts";
 import { dryRunTaints } from "./labels.ts";
@@ -54,8 +55,9 @@ export async function takeClusterSnapshot(
     isPartial: false,
   };
   // Nothing that a wrong machine reports may end up in the store or in another machine's plan.
-  const expected = { name: cluster.name, otherRecords: record.listOthers() };
-  const wrong = listMisidentifiedMachines(expected, inspected.value, pins.value);
+  const expected = { name: cluster.name, hubNetwork: cluster.hub?.network, otherRecords: record.listOthers() };
+  const site = { cluster, request, record: record.get(), pins: pins.value };
+  const wrong = listMisidentifiedMachines(expected, inspected.value, site);
   if (wrong.length > 0) return ok({ ...refused, machines: wrong, problems: [] });
   const unreachable = checkClusterIsReachable(inspected.value, session);
   if (unreachable.length > 0) return ok({ ...refused, problems: unreachable });
@@ -77,7 +79,8 @@ export async function takeClusterSnapshot(
     members,
     vrrpPassword: secrets.value.vrrpPassword,
   });
-  if (!saved.ok) return saved;
+  const tunnels = saved.ok ? await saveFoundTunnels(session, rendered.value) : saved;
+  if (!tunnels.ok) return tunnels;
 
   const isUnfinished = rendered.value.some((one) => isBeingSetUp(one) && one.current?.text !== one.text);
   const readSecret = secrets.value.read;
@@ -130,7 +133,9 @@ function checkNoSecondCluster(
 ): readonly Finding[] {
   const own = record.get().foundingMachine;
   if (own !== undefined) return checkFoundingMachineListed(machines, own, record.path() ?? "");
-  return filterRecordsOfEndpoint(record.listOthers(), findEndpoint(cluster)).flatMap((other) =>
+  // Sites behind a hub may all have the same endpoint on their own LANs.
+  const neighbors = record.listOthers().filter((other) => other.record.hubNetwork === cluster.hub?.network);
+  return filterRecordsOfEndpoint(neighbors, findEndpoint(cluster)).flatMap((other) =>
     checkFoundingMachineListed(machines, other.record.foundingMachine, other.path),
   );
 }

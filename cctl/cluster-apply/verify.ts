@@ -3,13 +3,11 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
-import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { mapConcurrently } from "../client/many-nodes.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { withNodeListReadOnce } from "../store/store.ts";
 import { longestAddonTimeoutMs, listUnfinishedAddons, type HealthEvaluation, evaluateMachineHealth } from "./health.ts";
 import type { ClusterPlan, PlannedMachine } from "./model.ts";
-import { type ApplySession, interruptedFailure } from "./session.ts";
+import { type ApplySession, findCurrentClient, interruptedFailure } from "./session.ts";
 
 /** After a change, images may have to be pulled before a node is Ready or an add-on is installed. */
 const SETTLE_TIMEOUT_MS = 10 * 60_000;
@@ -17,8 +15,6 @@ const POLLING = { intervalMs: 1_000, maxIntervalMs: 15_000 };
 
 export async function verifyMachines(session: ApplySession, plan: ClusterPlan): Promise<Result<void, AppError>> {
   const { context, changes, report, initialStatuses, request, waitMs } = session;
-  const clients = await reconnect(session, plan.machines);
-  if (!clients.ok) return clients;
   const documents = plan.machines.map(({ document }) => document);
   // Without a worker, or before the operator has installed a CNI, waiting for an add-on's pods would be in vain.
   const canRunPods =
@@ -42,7 +38,7 @@ export async function verifyMachines(session: ApplySession, plan: ClusterPlan): 
   const timeoutMs = changes.isEmpty() ? waitMs : Math.max(waitMs, SETTLE_TIMEOUT_MS, ...addonTimeoutsMs);
   await pollUntil(context.clock, { ...POLLING, timeoutMs, signal: context.io.signal }, async () => {
     await mapConcurrently(listFailing(), async (one) => {
-      const response = await (clients.value.get(one) ?? one.client).get("/v1/node");
+      const response = await findCurrentClient(session, one).get("/v1/node");
       const result = response.ok
         ? evaluate(one, response.value.json)
         : { problems: [formatErrorOnOneLine(response.error)], warnings: [] };
@@ -59,7 +55,7 @@ export async function verifyMachines(session: ApplySession, plan: ClusterPlan): 
   const names = failing.map(({ label }) => label).join(", ");
   return fail("unhealthy", `${names} ${failing.length === 1 ? "is" : "are"} not healthy`, {
     details: failing.flatMap((one) => (results.get(one)?.problems ?? []).map((problem) => `${one.label}: ${problem}`)),
-    hint: `cctl status ${(clients.value.get(failing[0]) ?? failing[0].client).name}`,
+    hint: `cctl status ${findCurrentClient(session, failing[0]).name}`,
   });
 }
 
@@ -69,24 +65,4 @@ export function warnAboutUnhealthyMachines({ context, request }: ApplySession, {
     for (const problem of evaluateMachineHealth(status, { before: status, document, skip: request.skip }).problems)
       context.io.err(`${escapeControlChars(`${label}: warning: not healthy: ${problem}`)}\n`);
   }
-}
-
-/** A machine may have taken another address since it was found. */
-async function reconnect(
-  { context }: ApplySession,
-  machines: readonly PlannedMachine[],
-): Promise<Result<ReadonlyMap<PlannedMachine, NodeClient>, AppError>> {
-  const store = withNodeListReadOnce(context.store);
-  const pins = await store.nodes();
-  if (!pins.ok) return pins;
-  const addresses = new Map(
-    pins.value.flatMap((pin) => (pin.name === undefined ? [] : [[pin.fingerprint, pin.address]])),
-  );
-  const clients = new Map<PlannedMachine, NodeClient>();
-  for (const one of machines) {
-    const client = await createNodeClient({ ...context, store }, addresses.get(one.pin.fingerprint) ?? one.pin.address);
-    if (!client.ok) return client;
-    clients.set(one, client.value);
-  }
-  return ok(clients);
 }

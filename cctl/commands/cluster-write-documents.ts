@@ -1,6 +1,7 @@
 /** `cctl cluster render` writes the document of each machine in a cluster file, without contacting any of them. */
 import { join, resolve } from "node:path";
 import { formatMachineNames } from "../../config/cluster/findings.ts";
+import { assignHubAddresses, withHubTunnels } from "../../config/cluster/hub.ts";
 import { type RenderedMachine, renderMachineDocuments } from "../../config/cluster/render.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
@@ -11,6 +12,7 @@ import { readClusterFile } from "../client/cluster-file.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { type OpenRecord, openClusterRecord } from "../store/open-cluster-record.ts";
+import { listStoredHubAddresses } from "../store/sites.ts";
 
 /** Marks the files that this command may overwrite. */
 const HEADER = "# Written by cctl cluster render. Edit the cluster file instead of this one.\n";
@@ -50,7 +52,9 @@ async function writeMachineDocuments(
     ([name, { host, meshAddress, meshPublicKey }]) =>
       [name, { meshAddress, meshPublicKey, host: addressed.has(name) ? undefined : host }] as const,
   );
-  const rendered = renderMachineDocuments(cluster.value, {
+  const hubAddresses = assignHubAddresses(cluster.value, listStoredHubAddresses(cluster.value, record.value.get()));
+  if (!hubAddresses.ok) return hubAddresses;
+  const rendered = renderMachineDocuments(withHubTunnels(cluster.value, hubAddresses.value), {
     founder: record.value.get().founder,
     machines: new Map(facts),
   });

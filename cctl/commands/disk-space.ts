@@ -61,7 +61,10 @@ export const diskSpaceCommands: readonly CctlCommand[] = [
 
 /** An older release does not have these routes. */
 const explainFailure = (error: AppError, { name }: NodeClient): Result<never, AppError> =>
-  explainTooOld(error, `${name}: this node's release cannot show or free disk space`, `upgrade it with \`cctl upgrade ${name} BUNDLE\`; if its disk is too full for that, get a shell with \`cctl access ssh add\``
+  explainTooOld(
+    error,
+    `${name}: this node's release cannot show or free disk space`,
+    `upgrade it with \`cctl upgrade ${name} BUNDLE\`; if its disk is too full for that, get a shell with \`cctl access ssh add\``,
   );
 
 async function showUsage(context: CctlContext, { positionals }: ParsedArguments): Promise<Result<number, AppError>> {

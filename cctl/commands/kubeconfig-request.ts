@@ -14,6 +14,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
 import { isUnknownRoute } from "../client/too-old.ts";
+import { findTunnelInUse, routeKubeconfigThroughTunnel } from "../client/tunnel.ts";
 import { EMERGENCY_KEY, formatFallbackWarning } from "../output/kubeconfig-grants.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readCertificateLedger } from "../store/revocation-ledger.ts";
@@ -41,7 +42,23 @@ export function parseGrantOptions({ flags }: ParsedArguments): Result<GrantOptio
   return ok({ user, role, lifetimeSeconds });
 }
 
+/** Without a server, a kubeconfig that is requested through the node's tunnel uses that tunnel too. */
 export async function requestKubeconfig(
+  context: CctlContext,
+  client: NodeClient,
+  grant: GrantOptions | undefined,
+  server: string | undefined,
+): Promise<KubeconfigResult> {
+  const response = await requestFromNode(context, client, grant, server);
+  if (!response.ok || server !== undefined) return response;
+  const status = await client.get("/v1/node", { isQuiet: true });
+  const host = status.ok ? findTunnelInUse(status.value.json, client.pin.address) : undefined;
+  if (host === undefined) return response;
+  const json = routeKubeconfigThroughTunnel(response.value.json, host);
+  return ok({ ...response.value, json, body: JSON.stringify(json) });
+}
+
+async function requestFromNode(
   context: CctlContext,
   client: NodeClient,
   grant: GrantOptions | undefined,

@@ -56,7 +56,12 @@ async function support(
   show(`${client.value.label} is collecting the support archive (up to two minutes)`);
   const bytes = await collectStream(client.value.download("/v1/support", MAX_BYTES)).then(ok, streamErrorToResult);
   show(undefined);
-  if (!bytes.ok) return explainTooOld(bytes.error, `${client.value.label} runs an older release that cannot create a support archive`, "cctl status, operations, events and logs show most of the same information; or upgrade the node");
+  if (!bytes.ok)
+    return explainTooOld(
+      bytes.error,
+      `${client.value.label} runs an older release that cannot create a support archive`,
+      "cctl status, operations, events and logs show most of the same information; or upgrade the node",
+    );
   const written = await files.write(file, bytes.value, { mode: 0o600, ...(!isForced && { isNew: true }) });
   if (!written.ok) return written.error.code === "EEXIST" ? existsError : written;
   const sizeBytes = bytes.value.length;

@@ -22,7 +22,11 @@ export interface MachineRecord {
   /** An IP address without a prefix length. */
   readonly meshAddress?: string;
   readonly meshPublicKey?: string;
-  /** Where the machine was last found, without a port. */
+  /** The machine's address in the tunnel to the hub. It stays reserved after the machine has left. */
+  readonly hubAddress?: string | undefined;
+  /** Present while the machine has its tunnel. */
+  readonly hubPublicKey?: string | undefined;
+  /** Where the machine was last found on its own network, without a port. */
   readonly host?: string;
   readonly isDocumentSent?: boolean;
   /** Once this is true, boot media alone cannot put another machine in this one's place. */
@@ -41,6 +45,8 @@ export interface FoundingMachine {
 export interface ClusterRecord {
   /** The file's `cluster.endpoint`, or null if it has none. Absent in the records of earlier releases. */
   readonly endpoint?: string | null;
+  /** The file's `hub.network`. */
+  readonly hubNetwork?: string | undefined;
   /** The founder of the latest plan, which may have been a dry run. */
   readonly founder?: string;
   readonly foundingMachine?: FoundingMachine;
@@ -61,6 +67,7 @@ interface StoreContext {
 const optionalText = z.string().optional();
 const recordSchema = z.looseObject({
   endpoint: z.string().nullish(),
+  hubNetwork: optionalText,
   founder: optionalText,
   foundingMachine: z
     .looseObject({ name: z.string(), fingerprint: z.string(), address: optionalText, mac: optionalText })
@@ -74,6 +81,8 @@ const recordSchema = z.looseObject({
       mac: optionalText,
       meshAddress: optionalText,
       meshPublicKey: optionalText,
+      hubAddress: optionalText,
+      hubPublicKey: optionalText,
       host: optionalText,
       isDocumentSent: z.boolean().optional(),
       wasInService: z.boolean().optional(),

@@ -6,6 +6,7 @@ import { type MachineEntry, getMachineEndpoint } from "../../config/cluster/mode
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { ClusterRecord, StoredClusterRecord } from "./cluster-record.ts";
 import { type PinnedNode, sortNamedNodesFirst } from "./pins.ts";
+import { findHeldNetwork } from "./sites.ts";
 
 export type ListedMachine = Pick<MachineEntry, "name" | "address" | "mac">;
 
@@ -43,15 +44,19 @@ export function findPinAtAddress(pins: readonly PinnedNode[], machine: ListedMac
 
 /**
  * Returns the record that has the most in common with these machines, or else one that identifies no machine yet. In a
- * tie, the machine that is listed first decides.
+ * tie, the machine that is listed first decides. A site behind a hub is identified by its network instead.
  */
 export function selectClusterRecord(
   records: readonly StoredClusterRecord[],
   machines: readonly MachineWithPin[],
+  hubNetwork?: string,
 ): StoredClusterRecord | undefined {
-  const scored = records.map((stored) => {
+  const site = hubNetwork && records.find(({ record }) => findHeldNetwork(record) === hubNetwork);
+  if (site) return site;
+  const candidates = records.filter(({ record }) => hubNetwork === undefined || findHeldNetwork(record) === undefined);
+  const scored = candidates.map((stored) => {
     const recorded = listRecordedMachines(stored.record);
-    const scores = machines.map((one) => scoreMachine(recorded, one));
+    const scores = machines.map((one) => scoreMachine(recorded, one, stored.record.hubNetwork === hubNetwork));
     const score = scores.reduce((sum, each) => sum + each, 0);
     const isBlank = recorded.every(({ fingerprint, address, mac, host }) => !(fingerprint ?? address ?? mac ?? host));
     return { stored, score, first: scores.findIndex((each) => each > 0), isBlank };
@@ -61,17 +66,26 @@ export function selectClusterRecord(
     .find(({ score, isBlank }) => score > 0 || isBlank)?.stored;
 }
 
-export function sharesMachines(record: ClusterRecord, machines: readonly MachineWithPin[]): boolean {
+export function sharesMachines(
+  record: ClusterRecord,
+  machines: readonly MachineWithPin[],
+  hubNetwork?: string,
+): boolean {
   const recorded = listRecordedMachines(record);
-  return machines.some((one) => scoreMachine(recorded, one) > 0);
+  return record.hubNetwork === hubNetwork && machines.some((one) => scoreMachine(recorded, one, true) > 0);
 }
 
 /** A wiped machine has a new fingerprint, so its MAC address or address counts too, but less. */
-function scoreMachine(recorded: readonly RecordedMachine[], { machine, pin }: MachineWithPin): number {
+function scoreMachine(
+  recorded: readonly RecordedMachine[],
+  { machine, pin }: MachineWithPin,
+  isSameLan: boolean,
+): number {
   if (pin !== undefined && recorded.some(({ fingerprint }) => fingerprint === pin.fingerprint)) return 2;
   const host = hostOf(machine.address ?? pin?.address);
   const isSame = (entry: RecordedMachine): boolean => {
     if (entry.mac !== undefined && machine.mac !== undefined) return entry.mac === machine.mac;
+    if (!isSameLan) return false;
     return entry.address === undefined ? host !== undefined && entry.host === host : entry.address === machine.address;
   };
   return Number(recorded.some(isSame));

@@ -13,6 +13,7 @@ import {
   writeClusterRecord,
 } from "./cluster-record.ts";
 import { type MachineWithPin, findPinAtAddress, selectClusterRecord, sharesMachines } from "./cluster-select.ts";
+import { findHeldNetwork, requireFreeNetwork } from "./sites.ts";
 import type { CctlStore } from "./store.ts";
 
 export interface OpenRecord {
@@ -23,6 +24,8 @@ export interface OpenRecord {
   readonly localName: () => string;
   /** Lists the records of the other clusters that have the same name. */
   readonly listOthers: () => readonly StoredClusterRecord[];
+  /** The records of the other sites behind a hub, whatever their names. Empty if the file has no hub. */
+  readonly otherSites: readonly StoredClusterRecord[];
   /** Selects the record again, with the fingerprints that the machines have presented. */
   readonly select: (machines: readonly MachineWithPin[]) => void;
   /** Merges the given fields into the record, and writes it. Every other field keeps its value. */
@@ -34,20 +37,25 @@ export interface OpenRecord {
 
 export async function openClusterRecord(
   context: { readonly files: Files; readonly store: CctlStore },
-  { name, machines: listed }: Pick<ClusterFile, "name" | "machines">,
+  { name, hub, machines: listed }: Pick<ClusterFile, "name" | "hub" | "machines">,
 ): Promise<Result<OpenRecord, AppError>> {
   const stored = await readClusterRecords(context, name);
   if (!stored.ok) return stored;
   const pins = stored.value.length === 0 ? ok([]) : await context.store.nodes();
   if (!pins.ok) return pins;
-  const added: { path?: string; record: ClusterRecord } = { record: { machines: {} } };
+  const added: { path?: string; record: ClusterRecord } = { record: { hubNetwork: hub?.network, machines: {} } };
   let current = added;
   let selected: readonly MachineWithPin[] = [];
   const select: OpenRecord["select"] = (machines) => {
     selected = machines;
-    current = selectClusterRecord(stored.value, machines) ?? added;
+    current = selectClusterRecord(stored.value, machines, hub?.network) ?? added;
   };
   select(listed.map((machine) => ({ machine, pin: findPinAtAddress(pins.value, machine) })));
+  const all = hub === undefined ? ok([]) : await readClusterRecords(context, undefined);
+  if (!all.ok) return all;
+  const otherSites = all.value.filter(({ path, record }) => path !== current.path && findHeldNetwork(record));
+  const free = hub === undefined ? ok(undefined) : requireFreeNetwork(hub.network, otherSites);
+  if (!free.ok) return free;
   // Machines finish in parallel, and an older record must not be written over a newer one.
   const oneAtATime = createConcurrencyLimiter(1);
   return ok({
@@ -55,13 +63,16 @@ export async function openClusterRecord(
     path: () => current.path,
     localName: () => basename(current.path ?? name, ".json"),
     listOthers: () => stored.value.filter((each) => each !== current),
+    otherSites,
     select,
     async save(machines, cluster) {
       const { record } = current;
       const merged = machines.map(([key, fields]) => [key, { ...record.machines[key], ...fields }]);
       current.record = { ...record, ...cluster, machines: { ...record.machines, ...Object.fromEntries(merged) } };
       return oneAtATime(async () => {
-        const written = await writeClusterRecord(context, name, current, (other) => sharesMachines(other, selected));
+        const written = await writeClusterRecord(context, name, current, (other) =>
+          sharesMachines(other, selected, hub?.network),
+        );
         if (!written.ok) return written;
         current.path = written.value;
         return ok(undefined);

@@ -55,7 +55,11 @@ async function inspectNode(client: NodeClient): Promise<Result<UpgradeNode, AppE
 export async function fetchUpgradeStatus(client: NodeClient): Promise<Result<UpgradeAnswer, AppError>> {
   const response = await client.get("/v1/upgrade");
   if (response.ok) return ok(response.value.json);
-  return explainTooOld(response.error, `${client.label} runs a release that does not support upgrades`, "renew the node once from the new release's ISO, which keeps its claim, state and data; see docs/guides/renew.md");
+  return explainTooOld(
+    response.error,
+    `${client.label} runs a release that does not support upgrades`,
+    "renew the node once from the new release's ISO, which keeps its claim, state and data; see docs/guides/renew.md",
+  );
 }
 
 export async function fetchUpgradePlan(
@@ -65,7 +69,11 @@ export async function fetchUpgradePlan(
 ): Promise<Result<UpgradePlan, AppError>> {
   const response = await client.post(`${route}?dryRun=true`, body);
   if (!response.ok && route === TRIAL_BOOT_ROUTES.kernelArgs) {
-    return explainTooOld(response.error, `${client.label} runs a release that cannot change its kernel arguments`, "upgrade the node first");
+    return explainTooOld(
+      response.error,
+      `${client.label} runs a release that cannot change its kernel arguments`,
+      "upgrade the node first",
+    );
   }
   if (!response.ok) return response;
   const { plan } = response.value.json;

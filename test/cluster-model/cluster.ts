@@ -44,6 +44,7 @@ export interface Machine {
   written: StoredDocument | undefined;
   readonly secrets: Map<string, string>;
   meshKey: string | undefined;
+  hubKey?: string | undefined;
   operations: ModelOperation[];
   /** Delivers a confirmation or a cancellation to the change that awaits one. Resolves when that has ended. */
   decide: ((isConfirmed: boolean) => Promise<void>) | undefined;

@@ -3,6 +3,7 @@ import type { ApplyAnswer, ApplyBody, ConfigAnswer } from "../../api/wire.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { listReferencedSecretFiles } from "../../config/secret-files.ts";
 import { mergeClusterWideBlocks } from "../../config/with-blocks.ts";
+import { listTunnelChanges } from "../../diff/tunnels.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { diffDocuments } from "../../diff/classify.ts";
 import { changesClusterContent } from "../../diff/cluster-content.ts";
@@ -80,7 +81,9 @@ async function changeDocument(request: ModelRequest<ApplyBody>, stored: StoredDo
   const { cluster, machine, body, isDryRun } = request;
   const merged = body.blocks === undefined ? undefined : mergeClusterWideBlocks(stored.text, body.blocks);
   const next = parse(machine, merged?.ok === true ? merged.value : (body.document ?? ""));
-  const diff = next === stored ? undefined : diffDocuments(stored.document, next.document, { fingerprintKey: "key" });
+  const tunnels = body.tunnel === true ? listTunnelChanges(stored.document, next.document) : [];
+  const diff =
+    next === stored ? undefined : diffDocuments(stored.document, next.document, { fingerprintKey: "key", tunnels });
   const { fields = [], restarts = [], result = "unchanged" } = diff ?? {};
   if (result === "refused") return refuse("immutable", `cannot change ${fields.map(({ path }) => path).join(", ")}`);
   const isShared = changesClusterContent(fields) && cluster.etcd.has(machine);

@@ -161,6 +161,7 @@ export function startReset(target: Target, keepsClaim: boolean): ModelOperation 
     await work(cluster, machine, 2 * DURATIONS_MS.write);
     Object.assign(machine, { isInService: false, stored: undefined, meshKey: undefined, recover: undefined });
     [machine.operations, machine.isClaimed] = [[], keepsClaim];
+    machine.hubKey = undefined;
     machine.secrets.clear();
     if (!keepsClaim) machine.fingerprint = createFingerprint(cluster);
     powerOff(cluster, machine);

@@ -46,10 +46,16 @@ export interface ProcessResult {
   readonly elapsedMs: number;
 }
 
+export type Destination = Pick<Target, "cluster" | "machine">;
+
 export interface Site {
   readonly cluster: Cluster;
   readonly operator: FakeHost;
   readonly requester: Target["requester"];
+  /** Returns what responds at a host. By default, the operator is on the LAN of `cluster`. */
+  readonly route?: (host: string) => Destination | undefined;
+  /** The operator's replies to prompts. Without them, there is no terminal. */
+  readonly answers?: readonly string[];
 }
 
 /** All sites share one CA, because creating it takes longer than a run. */
@@ -109,7 +115,7 @@ export async function runProcess(site: Site, line: string, chooseFault?: ChooseF
   const [startedAtMs, firstEvent] = [time.nowMs(), cluster.events.length];
   const [ctrlC, killed] = [new AbortController(), Promise.withResolvers<"killed">()];
   const [requests, outputLengths]: [SentRequest[], number[]] = [[], []];
-  const machines = new Map(cluster.machines.map((machine) => [machine.host, machine]));
+  const machines = new Map(cluster.machines.map((machine) => [machine.host, { cluster, machine }]));
   let [output, isGone, waitingCount] = ["", false, 0];
   const kill = (): void => {
     isGone = true;
@@ -125,7 +131,8 @@ export async function runProcess(site: Site, line: string, chooseFault?: ChooseF
   }
 
   type Response = Result<NodeHttpResponse, AppError>;
-  function send(machine: Machine, call: NodeHttpRequest, signal: AbortSignal | undefined): Promise<Response> {
+  function send(destination: Destination, call: NodeHttpRequest, signal: AbortSignal | undefined): Promise<Response> {
+    const { machine } = destination;
     const route = `${call.method} ${call.path.replace(/\?.*/, "").replace(/(?<=operations\/)[^/]+/, "ID")}`;
     const isWrite = call.method !== "GET" && !/dryRun=true|\/spare$/.test(call.path);
     const request = { machine, route, isWrite };
@@ -146,7 +153,7 @@ export async function runProcess(site: Site, line: string, chooseFault?: ChooseF
     else if (fault !== "lost-request" && fault !== "kill-before" && machine.isOn) {
       requests.push(request);
       const isOpen = (): boolean => machine.connections.has(disconnect) && !isGone && fault === undefined;
-      serve({ cluster, machine, requester }, call, route, isOpen).then(respond, reject);
+      serve({ ...destination, requester }, call, route, isOpen).then(respond, reject);
     }
     if (fault === "kill-before" || fault === "kill-after") kill();
     if (fault === "ctrl-c") ctrlC.abort();
@@ -155,17 +162,18 @@ export async function runProcess(site: Site, line: string, chooseFault?: ChooseF
   }
 
   const openConnection: OpenNodeConnection = async ({ address, label, fingerprint, timeoutMs, signal }) => {
-    const machine = machines.get(address.host);
-    await waitFor(time.sleep(machine?.isOn === true ? LATENCY_MS : timeoutMs, signal));
+    const destination = site.route === undefined ? machines.get(address.host) : site.route(address.host);
+    await waitFor(time.sleep(destination?.machine.isOn === true ? LATENCY_MS : timeoutMs, signal));
     if (signal?.aborted === true) return fail("interrupted", "interrupted");
-    if (machine?.isOn !== true) return fail("unreachable", `${label ?? address.host} did not respond`);
+    if (destination?.machine.isOn !== true) return fail("unreachable", `${label ?? address.host} did not respond`);
+    const { machine } = destination;
     if (fingerprint !== undefined && fingerprint !== machine.fingerprint)
       return fail("wrong-peer", `${label ?? address.host} presented a different certificate fingerprint`);
     return ok({
       fingerprint: machine.fingerprint,
       certificate: new Uint8Array(),
       isLocked: false,
-      call: (call) => waitFor(send(machine, call, signal)),
+      call: (call) => waitFor(send(destination, call, signal)),
       close: () => undefined,
     });
   };
@@ -183,7 +191,12 @@ export async function runProcess(site: Site, line: string, chooseFault?: ChooseF
     dateEvents();
     if (!isGone) output += text;
   };
-  const exited = runCctl({ files, clock }, line.split(" "), { openConnection, onPrint, signal: ctrlC.signal });
+  const exited = runCctl({ files, clock }, line.split(" "), {
+    openConnection,
+    onPrint,
+    signal: ctrlC.signal,
+    ...(site.answers && { answers: site.answers }),
+  });
   const ended = Promise.race([exited.then(({ status }) => status), killed.promise]);
   const status = await time.runUntil(ended, () => waitingCount > 0);
   isGone = true;

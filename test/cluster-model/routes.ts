@@ -28,6 +28,8 @@ export const ROUTES: Readonly<Record<string, (request: ModelRequest<never>) => R
   "POST /v1/operations/ID/confirm": (request) => decideChange(request, true),
   "POST /v1/operations/ID/cancel": (request) => decideChange(request, false),
   "POST /v1/overlay/wg0/key": ({ cluster, machine }) => reply({ publicKey: (machine.meshKey ??= createKey(cluster)) }),
+  "POST /v1/overlay/hub0/key": ({ cluster, machine }) =>
+    reply({ publicKey: describeTunnel(cluster, machine)[0]?.publicKey }),
   "GET /v1/ha/password": ({ machine: { secrets } }) =>
     secrets.has("vrrp") ? reply({ password: secrets.get("vrrp") }) : refuse("secret-missing", "no password"),
   ...KUBECONFIG_ROUTES,
@@ -59,6 +61,13 @@ function checkHealth(cluster: Cluster, machine: Machine): NodeAnswer["health"] {
   return { verdict, uptimeSeconds: 0, checks: failed.map((name) => ({ name, ok: false })) };
 }
 
+function describeTunnel(cluster: Cluster, machine: Machine): NodeAnswer["overlay"] {
+  const tunnel = (machine.written ?? machine.stored)?.document.wireguard.find(({ name }) => name === "hub0");
+  if (tunnel === undefined) return [];
+  machine.hubKey ??= createKey(cluster);
+  return [{ name: tunnel.name, up: true, addresses: tunnel.address, publicKey: machine.hubKey, peers: [] }];
+}
+
 function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
   const { name, host, isInService, stored, meshKey } = machine;
   const open = findOpenOperation(machine);
@@ -87,7 +96,10 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
     clusterID: "model",
     health: checkHealth(cluster, machine),
     kubernetes: { version: "", service: "", active: isK0sUp(machine) },
-    overlay: meshKey === undefined ? [] : [{ name: "wg0", up: true, addresses: [], publicKey: meshKey, peers: [] }],
+    overlay: [
+      ...describeTunnel(cluster, machine),
+      ...(meshKey === undefined ? [] : [{ name: "wg0", up: true, addresses: [], publicKey: meshKey, peers: [] }]),
+    ],
     config: { state: open?.phase === "awaiting-confirmation" ? "pending" : "in-sync", reasons: [] },
     ...(stored?.document.ha.enabled === true && {
       ha: { vip: "", holder: [...cluster.etcd].find(isK0sUp) === machine },

@@ -51,6 +51,11 @@ async function inspect(client: NodeClient, isFromFile: boolean): Promise<Known<r
   const node = { label: client.label, client, status: status.value.json };
   if (isFromFile && !runsControlPlane(node)) return ok([]);
   const member = await client.get("/v1/etcd");
-  if (!member.ok) return explainTooOld(member.error, "its release does not support this command", `upgrade it first: cctl upgrade ${client.name} BUNDLE`);
+  if (!member.ok)
+    return explainTooOld(
+      member.error,
+      "its release does not support this command",
+      `upgrade it first: cctl upgrade ${client.name} BUNDLE`,
+    );
   return ok([{ ...node, member: member.value.json }]);
 }

@@ -98,7 +98,12 @@ async function inspectSurvivor(context: CctlContext, node: string): Promise<Resu
   printText(context, `checking ${client.name} and the other controllers for quorum; this can take a minute\n`);
   const [status, quorum] = await Promise.all([client.get("/v1/node"), client.get("/v1/restore/quorum")]);
   if (!status.ok) return status;
-  if (!quorum.ok) return explainTooOld(quorum.error, `${client.label} runs an older release that cannot save its data without quorum`, `start the other controllers, or restore an earlier backup: cctl restore ${client.name} FILE`);
+  if (!quorum.ok)
+    return explainTooOld(
+      quorum.error,
+      `${client.label} runs an older release that cannot save its data without quorum`,
+      `start the other controllers, or restore an earlier backup: cctl restore ${client.name} FILE`,
+    );
   const { hasQuorum, members } = quorum.value.json;
   if (hasQuorum) return hasQuorumFailure(client);
   const others = members.filter(({ isSelf }) => !isSelf);

@@ -32,7 +32,11 @@ export const kubeconfigGrantCommands: readonly CctlCommand[] = [
 async function fetchGrants(client: NodeClient): Promise<Result<ApiResponse<KubeconfigGrantsAnswer>, AppError>> {
   const listed = await client.get("/v1/kubeconfigs");
   if (listed.ok) return listed;
-  return explainTooOld(listed.error, `${client.label} runs an older release without revocable kubeconfigs`, "upgrade the node, or use a controller that is already upgraded");
+  return explainTooOld(
+    listed.error,
+    `${client.label} runs an older release without revocable kubeconfigs`,
+    "upgrade the node, or use a controller that is already upgraded",
+  );
 }
 
 async function list(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
