@@ -18,7 +18,7 @@ import { proveBootedFromMedia } from "../media/prove.ts";
 import { findRecordedPin } from "../store/cluster-select.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import { withUnsavedNode } from "../store/store.ts";
-import { probeRoutesToMachine } from "./hub-locate.ts";
+import { explainMissingRoute, probeRoutesToMachine } from "./hub-locate.ts";
 import { type Responder, probeAddresses, probeFormerAddresses } from "./locate.ts";
 import { type ApplyRequest, type FoundMachine, type Trust, isNamedIn } from "./model.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
@@ -233,7 +233,7 @@ async function claimIfUnclaimed(
 }
 
 function notRespondingFailure(
-  { netboot, request, cluster }: ApplySession,
+  { netboot, request, cluster, record }: ApplySession,
   missing: readonly Sighting[],
 ): Result<never, AppError> {
   const details = missing.map(({ machine: { name, address, mac } }) => {
@@ -244,10 +244,7 @@ function notRespondingFailure(
   const seen = `machines that tried to boot from the network, but are not in the file: ${others.join(", ")}`;
   const hasOthers = missing.length + request.skip.size < cluster.machines.length;
   const skipHint = `; to change only the others: ${request.command} --skip ${missing.map(({ machine }) => machine.name).join(",")}`;
-  if (cluster.hub !== undefined)
-    details.push(
-      `away from the site, this computer needs a route to ${cluster.hub.network}, and the hub needs the peers that \`cctl cluster peers\` prints`,
-    );
+  details.push(...explainMissingRoute({ cluster, record }));
   return fail("unreachable", "timed out waiting for these machines", {
     details: others.length === 0 ? details : [...details, seen],
     hint: `check that each is powered on and has the address or mac in the file; --timeout sets how long to wait${hasOthers ? skipHint : ""}`,

@@ -44,3 +44,13 @@ function listRoutesToMachine(
   const tunnel = [pinned ?? { host, port: API_PORT }];
   return request.changesTunnels || isNamedIn(request.replace, machine) ? [lan, tunnel] : [tunnel, lan];
 }
+
+/** Returns what to add to the error about machines that do not respond. */
+export function explainMissingRoute({ cluster, record }: Pick<ApplySession, "cluster" | "record">): readonly string[] {
+  if (cluster.hub !== undefined)
+    return [
+      `away from the site, this computer needs a route to ${cluster.hub.network}, and the hub needs the peers that \`cctl cluster peers\` prints`,
+    ];
+  const hadHub = record.get().hubNetwork !== undefined;
+  return hadHub ? ["the file no longer has a hub, so you can apply it only on the site's LAN"] : [];
+}

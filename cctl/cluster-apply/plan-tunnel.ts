@@ -39,16 +39,21 @@ export interface SiteFacts {
 
 /** Refuses a machine that has only its LAN address in common with the one that the site has in service. */
 export function findStrangerOnLan(
-  { machine, pin, current }: InspectedMachine,
+  { machine, pin, status, current }: InspectedMachine,
   { cluster, request, record, pins }: SiteFacts,
 ): Finding | undefined {
   const network = cluster.hub?.network ?? record.hubNetwork;
   const { fingerprint, wasInService, isDocumentSent } = record.machines[machine.name] ?? {};
-  if (network === undefined || !(wasInService || isDocumentSent) || fingerprint === pin.fingerprint) return undefined;
   // A machine that was restored from the site's backup has a new fingerprint.
   const hasOwnTunnel = isInHubNetwork(network, findDocumentHubAddress(current?.document) ?? "");
-  const expected = pins.find((each) => each.fingerprint === fingerprint && each.name !== undefined);
-  if (expected === undefined || hasOwnTunnel || isNamedIn(request.replace, machine)) return undefined;
+  const isSuccessor = isNamedIn(request.replace, machine) && !status.bootstrapped;
+  if (network === undefined || hasOwnTunnel || isSuccessor) return undefined;
+  const expected = pins.find((each) =>
+    fingerprint === undefined
+      ? each.name === machine.name && isInHubNetwork(network, each.address)
+      : each.name !== undefined && each.fingerprint === fingerprint && (wasInService || isDocumentSent),
+  );
+  if (expected === undefined || expected.fingerprint === pin.fingerprint) return undefined;
   return planProblem(
     "other-machine",
     `the machine at ${pin.address} is not the ${machine.name} of site ${network}, which you know at ${expected.address}`,

@@ -53,7 +53,7 @@ test("sites with the same names and LAN addresses are each changed through their
 
   hub.visit(second);
   expect((await succeed(first.apply())).output).toContain("no change");
-  first.file.all = { ...first.file.all, sysctls: { "vm.swappiness": "10" } };
+  first.file.all = { ...first.file.all, node: { sysctls: { "vm.swappiness": "10" } } };
   const { requests, output } = await succeed(first.apply());
   expect(requests.every(({ machine }) => first.machines.includes(machine))).toBeTrue();
   expect(first.machines[1].stored?.text).toContain("vm.swappiness");
@@ -88,6 +88,8 @@ test("a copied file that keeps its hub.network sets up no second site", async ()
   await expectRefusal(copy.apply, "is not the m1 of site 10.200.1.0/24");
   copy.file.all = { cluster: { name: "other" } };
   await expectRefusal(copy.apply, "which another site uses");
+  await hub.operator.files.remove(`${STORE}/clusters/shop.json`);
+  expect((await copy.apply()).output).toContain("is not the m1 of site 10.200.1.0/24");
 });
 
 test("a new site leaves the pins and the record of a site without a hub alone, also if its run is killed", async () => {
@@ -113,8 +115,9 @@ test("a running site gets and loses its tunnels only with --tunnel", async () =>
   hub.visit(undefined);
   await succeed(shop.run("status"));
 
-  hub.visit(shop);
   shop.file.hub = undefined;
+  await expectRefusal(() => shop.apply("--tunnel"), "only on the site's LAN");
+  hub.visit(shop);
   expect((await shop.apply()).output).toContain("the file removes the tunnel hub0");
   await succeed(shop.apply("--tunnel"));
   expect(listNamedPins()).toEqual(["m1 127.77.0.10", "m2 127.77.0.11"]);
