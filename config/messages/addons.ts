@@ -1,5 +1,8 @@
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
+export const MISSING_CHART_FILE_HINT =
+  "the path is relative to the file that names it; download a chart with `helm pull CHART --repo URL --version VERSION`";
+
 /** Messages about an add-on's timeout, chart file and repository credentials. */
 export const addonValidationMessages = {
   timeoutRange: (): ValidationProblem =>
@@ -9,6 +12,18 @@ export const addonValidationMessages = {
       "value",
       `${quoteUserText(path)} is not a valid path of a chart file`,
       "start with ./ or ../ and end in .tgz; `helm pull` and `helm package` create such files",
+    ),
+  chartFileMissing: (path: string): ValidationProblem =>
+    problem(
+      "missing-file",
+      `chart file ${quoteUserText(path)} not found; only a node that already has it can use it`,
+      MISSING_CHART_FILE_HINT,
+    ),
+  unusedLogin: (): ValidationProblem =>
+    problem(
+      "no-effect",
+      "the login is not used, because no add-on's chart comes from this URL",
+      "for an oci:// chart, set url to oci://HOST, with exactly the chart's host and port",
     ),
   checksumMissing: (): ValidationProblem =>
     problem("missing", "a chart file requires sha256", "get it with sha256sum FILE"),

@@ -130,3 +130,20 @@ describe("chart files, timeouts and logins", () => {
     ],
   ]);
 });
+
+test.each([
+  ["oci://r.example", "oci://r.example/b", 0],
+  ["oci://other.example", "oci://other.example/b", 0],
+  ["https://r.example", "shop/b", 0],
+  ["oci://other.example", "oci://r.example/b", 1],
+  ["oci://r.example:443", "oci://r.example/b", 1],
+  ["https://r.example", "oci://r.example/b", 1],
+])("a login for %s, with charts from r.example and %s, gets %d warnings", (url, chart, count) => {
+  const repository = { name: "shop", url, user: "u", password: "p" };
+  const addons = [
+    { name: "a", chart: "oci://r.example/a", repository },
+    { name: "b", chart },
+  ];
+  const { findings } = parseDocument(JSON.stringify({ role: "single", addons }), { nowMs: 0 });
+  expect(findings).toMatchObject(count === 0 ? [] : [{ code: "no-effect", path: "addons[0].repository.url" }]);
+});

@@ -28,6 +28,21 @@ export function validateAddonsConfig(context: ValidationRuleContext): void {
     if (chart !== undefined) checkChartFileFields(context, ["addons", index], chart);
   }
   checkRepositoryLogins(context);
+  checkUnusedLogins(context);
+}
+
+/** Warns about a login that misses its OCI chart. k0s compares the host and port exactly as they are written. */
+function checkUnusedLogins(context: ValidationRuleContext): void {
+  const addons = definedEntriesWithIndex(context.draft.addons);
+  for (const [index, { chart, repository }] of addons) {
+    const { name, url, user } = repository ?? {};
+    if (chart === undefined || name === undefined || url === undefined || user === undefined) continue;
+    const isRegistry = url.startsWith("oci://");
+    if (!isRegistry && !chart.startsWith("oci://")) continue;
+    const prefixes = [`${name}/`, ...(isRegistry ? [url.replace(/\/?$/, "/")] : [])];
+    if (!addons.some(([, addon]) => prefixes.some((prefix) => addon.chart?.startsWith(prefix) ?? true)))
+      context.report(["addons", index, "repository", "url"], addonValidationMessages.unusedLogin());
+  }
 }
 
 /** A chart file needs its version too, because k0s upgrades a release at every start unless the versions are equal. */
