@@ -1,5 +1,6 @@
 /** Reads the certificates to trust from PEM text, in the forms that OpenSSL and Windows export. */
 import type { X509Certificate } from "node:crypto";
+import { decodeBase64Pem } from "../lib/core/base64-pem.ts";
 import { loadCryptoModule } from "../lib/core/builtin.ts";
 import { readDerChildren, readDerElement, readDerHex } from "./der.ts";
 
@@ -51,7 +52,8 @@ export function canonicalCertificates(texts: readonly string[]): readonly string
 }
 
 /** Converts the text of a CA file to plain CERTIFICATE blocks. Text without a usable certificate is left as it is. */
-export const convertCaFile = (text: string): string => canonicalCertificates([text]).join("") || text;
+export const convertCaFile = (text: string): string =>
+  canonicalCertificates([decodeBase64Pem(text) ?? text]).join("") || text;
 
 const PKCS7_LABELS = new Set(["PKCS7", "CMS", "PKCS #7 SIGNED DATA"]);
 

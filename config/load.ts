@@ -3,6 +3,7 @@ import { limitFindings } from "./limit-findings.ts";
 import { withDocumentDefaults } from "./defaults.ts";
 import type { Document } from "./document.ts";
 import { collectSecretValues, maskKnownSecrets } from "./known-secrets.ts";
+import { withForeignFormHint } from "./foreign-forms.ts";
 import { reparseFreeFormAsYaml11 } from "./free-form-maps.ts";
 import { DOCUMENT_FINDING_CODES } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
@@ -106,10 +107,10 @@ function findEmptyKeyProblems(decoded: DecodedYaml, { nowMs }: ParseDocumentOpti
 const isBlank = ({ root, places }: DecodedYaml, path: DocumentFieldPath): boolean =>
   getValueAtPath(root, path) === null && (places.get(formatDocumentPath(path))?.source ?? "") === "";
 
-/** Drops the warning that a key without a value is ignored, if there is an error at, above or below that key. */
+/** Drops the warning about a missing or unfilled value, if there is an error at, above or below its key. */
 function dropSupersededWarnings(problems: readonly DocumentProblem[]): readonly DocumentProblem[] {
   const isValidAt = createValidityCheck(listErrorPaths(problems));
-  return problems.filter(({ code, path }) => code !== "no-value" || isValidAt(path));
+  return problems.filter(({ code, path }) => (code !== "no-value" && code !== "unfilled-value") || isValidAt(path));
 }
 
 const listErrorPaths = (problems: readonly DocumentProblem[]): readonly DocumentFieldPath[] =>
@@ -141,7 +142,7 @@ function checkRules(
       found.push({ ...problem, path, ...(offsetInValue === undefined ? {} : { offsetInValue }) }),
   };
   for (const rule of VALIDATION_RULES) rule(context);
-  return found;
+  return found.map((problem) => withForeignFormHint(problem, documentSchema, value));
 }
 
 /**

@@ -2,6 +2,7 @@
  * Detects leftovers from web pages, editors and templates, which cause errors that otherwise point at the wrong thing.
  */
 import type { Finding } from "../lib/core/finding.ts";
+import { foreignFormHints } from "./messages/foreign-forms.ts";
 import { valueTypeHints } from "./messages/kinds.ts";
 import type { TextPosition } from "./yaml.ts";
 
@@ -10,10 +11,12 @@ const INVISIBLE = /(?! )[\p{Z}\p{Cf}]/u;
 
 export const hasTemplatePlaceholder = (text: string): boolean => /\{\{.*\}\}|\{%.*%\}/.test(text);
 
-function findPasteArtifactHint(line: string): string | undefined {
+function findPasteArtifactHint(line: string, { code, column = 1 }: Finding): string | undefined {
   const text = line.replace(/(?:^| )#.*$/, "");
   if (/^\s*(?:```|~~~)/.test(text)) return valueTypeHints.fence(text.trim().slice(0, 3));
   if (hasTemplatePlaceholder(text)) return valueTypeHints.template;
+  // Inside brackets, the brace of `${NAME}` is a syntax error.
+  if (code === "not-yaml" && text.startsWith("${", column - 2)) return foreignFormHints.variableInLine;
   const at = text.search(INVISIBLE);
   return at < 0 ? undefined : valueTypeHints.invisible(text.codePointAt(at) ?? 0, at + 1);
 }
@@ -42,7 +45,7 @@ export function addPasteArtifactHints(findings: readonly Finding[], source: stri
   const lines = linesOf(source);
   return findings.map((finding) => {
     const cause =
-      finding.severity === "error" ? findPasteArtifactHint(lines[(finding.line ?? 0) - 1] ?? "") : undefined;
+      finding.severity === "error" ? findPasteArtifactHint(lines[(finding.line ?? 0) - 1] ?? "", finding) : undefined;
     return cause === undefined ? finding : { ...finding, hint: cause };
   });
 }

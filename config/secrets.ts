@@ -80,6 +80,14 @@ export function checkResolvedSecret(
   context: SecretContext,
 ): Result<string | undefined, AppError> {
   const text = secret.reveal().trim();
+  const checked = checkSecretForm(path, text, context);
+  const unfilled = findUnfilledSecret(text);
+  if (unfilled === undefined) return checked;
+  if (checked.ok) return ok(`${path} ${unfilled.reason}; ${unfilled.hint}`);
+  return unfilled.mayBePassword ? checked : fail("secret-form", `${path} ${unfilled.reason}`, { hint: unfilled.hint });
+}
+
+function checkSecretForm(path: string, text: string, context: SecretContext): Result<string | undefined, AppError> {
   const name = /(?:^|\.)([A-Za-z]+?)(?:From)?$/.exec(path)?.[1];
   if (text === "") return fail("secret-empty", `${path} is empty`);
   if (name === "authPass" && !/^[\x21-\x7e]{1,8}$/.test(text)) {
@@ -93,9 +101,7 @@ export function checkResolvedSecret(
       hint: "use the 44 characters that `wg genkey` prints",
     });
   }
-  if (name === "token") return checkToken(path, text, context);
-  const unfilled = findUnfilledSecret(text);
-  return ok(unfilled && `${path} ${unfilled.reason}; ${unfilled.hint}`);
+  return name === "token" ? checkToken(path, text, context) : ok(undefined);
 }
 
 const TOKEN_HINT = { hint: "use the single line that `cctl join-token` prints" };

@@ -1,5 +1,6 @@
 /** Validates a value against a zod schema and converts zod's issues into Corium's own messages. */
 import type * as z from "zod";
+import { withForeignFormHint } from "./foreign-forms.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { quoteUserText } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
@@ -31,7 +32,9 @@ export function validateAgainstSchema(
   // Without `jitless`, zod compiles a parser for each map in the schema, which costs more time than it saves here.
   const result = schema.safeParse(value, { jitless: true });
   const context: Context = { schema, root, value, places };
-  const problems = (result.error?.issues ?? []).flatMap((issue) => convertIssue(context, issue, []));
+  const problems = (result.error?.issues ?? [])
+    .flatMap((issue) => convertIssue(context, issue, []))
+    .map((problem) => withForeignFormHint(problem, schema, value));
   return { problems: [...problems, ...checkNumberForms(context, schema, value, [])], value };
 }
 

@@ -1,6 +1,7 @@
 /** Recognizes a secret that another tool should have filled in or decrypted. No message quotes the value. */
 import type { Finding } from "../lib/core/finding.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
+import { FILL_IN_HINT } from "./messages/foreign-forms.ts";
 
 export interface UnfilledSecret {
   /** The rest of a sentence whose subject is the secret. */
@@ -18,6 +19,8 @@ const ENCRYPTED_FILES: readonly (readonly [pattern: RegExp, tool: string, comman
   [/^\s*(?:!vault \|\s*)?\$ANSIBLE_VAULT;/, "Ansible Vault", "ansible-vault view"],
   [/^\s*(?:-----BEGIN AGE ENCRYPTED FILE-----|age-encryption\.org\/v1\n)/, "age", "age -d -i KEY"],
   [/^\s*-----BEGIN PGP MESSAGE-----/, "PGP", "gpg -d"],
+  // oxlint-disable-next-line no-control-regex -- the header has NUL bytes
+  [/^\0GITCRYPT\0/, "git-crypt", "git-crypt unlock && cat"],
 ];
 
 /** The patterns are narrow, because a generated password may contain any of these characters. */
@@ -32,9 +35,13 @@ const PLACEHOLDERS: readonly RegExp[] = [
 
 /** `$pass` is a shell variable and `%PASS%` one of Windows, but `$ecret` may be a password. */
 const POSSIBLE_PLACEHOLDER = /^(?:\$[A-Za-z_]\w*|%[A-Za-z_]\w*%)$/;
-const FILL_IN_HINT = "Corium fills in nothing; write the value, or render the file first with a tool such as envsubst";
 
-function findEncryption(text: string): UnfilledSecret | undefined {
+export const UNFILLED_VARIABLE: UnfilledSecret = { reason: "looks like an unfilled variable", hint: FILL_IN_HINT };
+
+/** Returns the first `${NAME}` in a text that is not a secret. */
+export const findVariable = (text: string): string | undefined => /\$\{[A-Za-z_][\w.]{0,99}\}/.exec(text)?.[0];
+
+export function findEncryption(text: string): UnfilledSecret | undefined {
   const [, tool, command] =
     [[SOPS_VALUE, "SOPS", "sops -d"] as const, ...ENCRYPTED_FILES].find(([pattern]) => pattern.test(text)) ?? [];
   if (tool === undefined) return undefined;
@@ -45,8 +52,7 @@ function findEncryption(text: string): UnfilledSecret | undefined {
 }
 
 export function findUnfilledSecret(text: string): UnfilledSecret | undefined {
-  if (PLACEHOLDERS.some((pattern) => pattern.test(text.trim())))
-    return { reason: "looks like an unfilled variable", hint: FILL_IN_HINT };
+  if (PLACEHOLDERS.some((pattern) => pattern.test(text.trim()))) return UNFILLED_VARIABLE;
   if (!POSSIBLE_PLACEHOLDER.test(text.trim())) return findEncryption(text);
   return { reason: "may be an unfilled variable", hint: FILL_IN_HINT, mayBePassword: true };
 }

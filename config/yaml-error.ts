@@ -2,6 +2,7 @@
 import { type Document as YamlDocument, visit, type YAMLError } from "yaml";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
+import { foreignFormMessages } from "./messages/foreign-forms.ts";
 
 export interface LocatedYamlProblem {
   readonly problem: ValidationProblem;
@@ -23,6 +24,14 @@ export function describeYamlError(document: YamlDocument, error: YAMLError, text
   // The library uses BAD_INDENT for both open brackets and misaligned keys. Only its message tells them apart.
   const isOpenBracket = code === "BAD_INDENT" && message.startsWith("Flow ");
   return { problem: yamlErrorMessages.syntax(isOpenBracket ? "OPEN_BRACKET" : code), offset };
+}
+
+/** Only well-known tags are named, because an unquoted password that starts with ! is read as a tag. */
+export function describeUnknownTag(tag = ""): ValidationProblem {
+  if (tag === "!vault") return foreignFormMessages.vaultTag();
+  return /^!(?:env|env_var|include|ref|reference|sub)$/i.test(tag)
+    ? foreignFormMessages.lookupTag(tag)
+    : yamlErrorMessages.tag();
 }
 
 /** Returns the column of an unquoted `[IPv6]:port` in the first line of `text`, if the error is inside it. */

@@ -103,8 +103,11 @@ export async function readSecretFileToSend(
       hint: "FILE must be the path of a file that contains the secret, not the secret itself",
     });
   }
-  if (read.value.includes("\uFFFD")) return fail("secret", `${label}: the file is not text; nothing was sent`);
   const unfilled = findUnfilledSecret(read.value);
+  if (read.value.includes("\uFFFD")) {
+    const message = `${label}: the file ${unfilled?.reason ?? "is not text"}; nothing was sent`;
+    return fail("secret", message, unfilled && { hint: unfilled.hint });
+  }
   if (unfilled !== undefined)
     io.err(`cctl: warning: ${label}: the secret ${unfilled.reason}\n  hint: ${unfilled.hint}\n`);
   const problem = validateSecretFile(name, read.value);

@@ -66,6 +66,7 @@ function parseIdentities(keyFile: Secret): Result<readonly string[], AppError> {
 function describeKeylessFile(text: string): string {
   if (text.startsWith(INTRO) || text.includes("BEGIN AGE ENCRYPTED FILE"))
     return "the file is encrypted; if it is your key file, decrypt it with `age --decrypt`";
+  if (text.includes("ENC[AES256_GCM,")) return "the file is still encrypted with SOPS; decrypt it with `sops -d`";
   const similarAt = text.split("\n").findIndex((line) => /^\S{16}\w{58}$/.test(line.trim()));
   if (similarAt >= 0)
     return `line ${similarAt + 1} looks like one, but its first 16 characters are not ${AGE_IDENTITY_PREFIX}`;

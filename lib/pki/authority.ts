@@ -3,6 +3,7 @@ import { X509Certificate } from "node:crypto";
 import type * as types from "@peculiar/x509";
 
 import type { AppError } from "../core/app-error.ts";
+import { findBase64CertificateHint } from "../core/base64-pem.ts";
 import { fail } from "../core/app-error.ts";
 import type { Result } from "../core/result.ts";
 import { ok } from "../core/result.ts";
@@ -39,7 +40,9 @@ export function parseOperatorCa(pem: string): Result<OperatorCa, AppError> {
   }
   const blocks = [...pem.matchAll(/-----BEGIN ([A-Z0-9 ]+)-----/g)].map((match) => match[1]);
   if (blocks.length !== 1 || blocks[0] !== "CERTIFICATE") {
-    return fail("ca-count", `the operator CA must be exactly one PEM certificate, got ${blocks.length} PEM blocks`);
+    const message = `the operator CA must be exactly one PEM certificate, got ${blocks.length} PEM blocks`;
+    const hint = findBase64CertificateHint(pem);
+    return fail("ca-count", message, hint === undefined ? {} : { hint });
   }
   let certificate: X509Certificate;
   let parsed: types.X509Certificate;

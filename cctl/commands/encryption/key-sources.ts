@@ -1,4 +1,5 @@
 /** Finds a node's current recovery key: in a file, in the store, in the node's encrypted copy, or at a prompt. */
+import { findEncryption } from "../../../config/unfilled-secret.ts";
 import { decryptAgeStream } from "../../../lib/archive/age.ts";
 import { collectStream, streamFromChunks } from "../../../lib/archive/stream.ts";
 import { type AppError, appError, fail } from "../../../lib/core/app-error.ts";
@@ -42,6 +43,9 @@ export async function readKeyFileFlag(
   if (file === undefined) return ok(undefined);
   const text =
     file === "-" ? ok(await io.readStdin()) : await readUserText(files, file, { maxBytes: MAX_KEY_FILE_BYTES });
+  const encryption = text.ok ? findEncryption(text.value) : undefined;
+  if (encryption !== undefined)
+    return fail("key-file", `--key-file: the file ${encryption.reason}; nothing was sent`, { hint: encryption.hint });
   if (text.ok) return parseRecoveryKey(text.value);
   const reason = text.error.code === "ENOENT" ? "file not found" : `failed to read the file (${text.error.code})`;
   return fail("key-file", `--key-file: ${reason}; nothing was sent`, {
