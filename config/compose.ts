@@ -5,6 +5,8 @@
 import { Composer, CST, isAlias, isMap, isPair, isScalar, isSeq, Lexer, type LineCounter, Parser, visit } from "yaml";
 import type { Alias, Document as YamlDocument, Node } from "yaml";
 
+export const MAX_DOCUMENT_BYTES = 1024 * 1024;
+
 /** The maximum nesting depth of YAML values. Handwritten documents never reach it, and it keeps recursion bounded. */
 export const MAX_YAML_DEPTH = 100;
 

@@ -16,6 +16,8 @@ const MIN_SECRET_LENGTH = 6;
 
 const FIELD_NAMES = new Set([
   "<<",
+  // A cluster file has this key below `x-` keys too, where no schema applies.
+  "document",
   ...listSchemaFields(documentSchema).map(({ pattern }) => pattern.split(".").at(-1)),
 ]);
 

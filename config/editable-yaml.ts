@@ -2,12 +2,69 @@
  * Helpers for editing a document's YAML while preserving the untouched values exactly. Scalars such as `0400` and `no`
  * have a meaning for Helm and k0s that converting them to a number or boolean would lose. This module does no I/O.
  */
-import { type Document as YamlDocument, isScalar, parseDocument, Scalar } from "yaml";
+import {
+  type Document as YamlDocument,
+  isAlias,
+  isMap,
+  isScalar,
+  isSeq,
+  Pair,
+  parseDocument,
+  Scalar,
+  YAMLMap,
+  YAMLSeq,
+} from "yaml";
+import { resolveAliases } from "./compose.ts";
+import { isMergeKey, listMapEntries } from "./merge-keys.ts";
+import { documentSchema } from "./schema/root.ts";
+import { decodeYamlDocument } from "./yaml.ts";
 import { isStringInYaml11, parseYaml11Scalar } from "./yaml11.ts";
 
-/** Parses YAML for editing, with every scalar kept as a string. */
-export const parseEditableYaml = (text: string): YamlDocument =>
+const parseAsStrings = (text: string): YamlDocument.Parsed =>
   parseDocument(text, { version: "1.2", schema: "failsafe", uniqueKeys: false });
+
+/**
+ * Parses a document for editing, with every scalar kept as a string. Merge keys are written out, because an
+ * edit could otherwise neither see nor remove a merged field.
+ */
+export const parseEditableYaml = (text: string): YamlDocument => parseYamlWithMergedKeys(text) ?? parseAsStrings(text);
+
+/**
+ * Parses a document and writes out its merge keys and aliases. Returns undefined if it has no merge key, or cannot be
+ * decoded within the limits on aliases.
+ */
+export function parseYamlWithMergedKeys(text: string): YamlDocument | undefined {
+  if (!text.includes("<<")) return undefined;
+  const { problems } = decodeYamlDocument(text, Object.keys(documentSchema.shape));
+  if (problems.some(({ code }) => code !== "foreign-keys")) return undefined;
+  const parsed = parseAsStrings(text.replace(/\r\n?/g, "\n"));
+  const aliases = resolveAliases(parsed);
+  let hasMergeKey = false;
+  /** An anchor stays where it was written, because the other keys of a cloud-config may use it. */
+  function expand(node: unknown, isCopy: boolean): unknown {
+    if (isAlias(node)) return expand(aliases.get(node), true);
+    // A key without a colon has no value node, and the failsafe schema cannot write a null.
+    if (!isScalar(node) && !isMap(node) && !isSeq(node)) return new Scalar("");
+    const anchor = isCopy ? undefined : node.anchor;
+    if (isScalar(node)) return Object.assign(node.clone(), { anchor });
+    // What is merged into brackets may be a block, so only empty collections keep them.
+    if (isSeq(node)) {
+      const items = node.items.map((item) => expand(item, isCopy));
+      return Object.assign(new YAMLSeq(parsed.schema), node, { anchor, items, flow: items.length === 0 });
+    }
+    hasMergeKey ||= node.items.some(({ key }) => isMergeKey(key));
+    const items = listMapEntries(node, aliases).map(({ pair, mergedAt }) => {
+      const isCopied = isCopy || mergedAt !== undefined;
+      return new Pair(expand(pair.key, isCopied), expand(pair.value, isCopied));
+    });
+    return Object.assign(new YAMLMap(parsed.schema), node, { anchor, items, flow: items.length === 0 });
+  }
+  const document: YamlDocument = parsed;
+  // Only the corium key of a cloud-config was decoded, so the rest must not be expanded.
+  if (document.has("corium")) document.set("corium", expand(document.get("corium", true), false));
+  else document.contents = expand(document.contents, false) as YamlDocument["contents"];
+  return hasMergeKey ? document : undefined;
+}
 
 /** Returns true for an empty value, `null` or `~`. Editable YAML keeps these as strings, like every other scalar. */
 export const isNullYamlNode = (node: unknown): boolean =>

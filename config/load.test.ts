@@ -21,14 +21,14 @@ describe("decoding", () => {
     expect(only(errors("corium:\n  role: single\ncorium:\n  role: worker\n"))).toMatchObject({ path: "", line: 3 });
   });
 
-  test("a merge key is refused, not kept as a key named <<", () => {
-    const finding = only(errors("role: single\nnode: {<<: {name: a}}\n"));
+  test("an invalid merge key is refused, not kept as a key named <<", () => {
+    const finding = only(errors("role: single\nnode: {<<: a}\n"));
     expect(finding).toMatchObject({ code: "unknown-key", path: "node.<<" });
-    expect(finding.hint).toContain("1.1");
+    expect(finding.hint).toContain("a list of maps");
     expect(errors("x: &b {name: a}\ncorium:\n  role: single\n  node: {<<: *b, <<: *b}\n").length).toBe(2);
     const free = `role: single
-addons: [{name: a, chart: "oci://r.example/a", values: {webhook: &base {port: 1}, admission: {<<: *base}}}]
-k0s: {patch: {spec: {api: {<<: {port: 1}}}}}
+addons: [{name: a, chart: "oci://r.example/a", values: {webhook: &base {port: 1}, admission: {"<<": *base}}}]
+k0s: {patch: {spec: {api: {<<: [{port: 1}, 2]}}}}
 `;
     expect(errors(free).map(({ path, code }) => `${code} ${path}`)).toEqual([
       "unknown-key addons[0].values.admission.<<",

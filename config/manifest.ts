@@ -2,6 +2,7 @@
  * Parses a file of Kubernetes manifests, both for `corium validate` and for the comparison when a change is applied.
  */
 import { type Document as YamlDocument, LineCounter, visit } from "yaml";
+import { toJS } from "yaml/util";
 import {
   parseYamlStream,
   checkYamlDepthAndDuplicates,
@@ -9,6 +10,7 @@ import {
   measureAliases,
   resolveAliases,
 } from "./compose.ts";
+import { isMergeKey } from "./merge-keys.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { describeYamlError, type LocatedYamlProblem } from "./yaml-error.ts";
@@ -74,6 +76,7 @@ function readObject(
     if (aliasBudget.chars < 0) return broken(lines, { problem: yamlErrorMessages.manifestAliasesTooLarge(), offset });
   }
   const start = document.contents?.range?.[0] ?? document.range[0];
+  enableMergeKeys(document);
   try {
     const object = (document.toJS({ maxAliasCount: MAX_ALIAS_COUNT }) as unknown) ?? null;
     return { kind: "objects", objects: [object], starts: [positionAt(lines, start)] };
@@ -84,6 +87,22 @@ function readObject(
       offset === undefined ? yamlErrorMessages.manifestAliasBomb() : yamlErrorMessages.aliasWithoutAnchor();
     return broken(lines, { problem, offset: offset ?? start });
   }
+}
+
+/** Makes `toJS` merge as Kubernetes does: unlike in the YAML specification, a merge overrides the keys above it. */
+function enableMergeKeys(document: YamlDocument.Parsed): void {
+  visit(document, {
+    Pair: (_, { key }) => {
+      if (!isMergeKey(key)) return;
+      key.addToJSMap = (context, map, node) => {
+        const merged: unknown = toJS(node, null, context);
+        const sources: readonly unknown[] = Array.isArray(merged) ? merged : [merged];
+        const isValid = sources.every((each) => typeof each === "object" && each !== null && !Array.isArray(each));
+        for (const source of isValid ? sources.toReversed() : [{ "<<": merged }])
+          Object.defineProperties(map, Object.getOwnPropertyDescriptors(source));
+      };
+    },
+  });
 }
 
 /** Returns the offset of the last bracket before an error that is not closed. */

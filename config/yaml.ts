@@ -3,17 +3,24 @@
  * top-level keys.
  */
 import { isAlias, isMap, isPair, isScalar, isSeq, LineCounter } from "yaml";
-import type { Alias, Document as YamlDocument, Node, Pair, YAMLMap } from "yaml";
-import { measureIndentation, parseYamlStream, resolveAliases, MAX_ALIASED_CHARS, MAX_YAML_DEPTH } from "./compose.ts";
+import type { Alias, Document as YamlDocument, Node, YAMLMap } from "yaml";
+import {
+  measureIndentation,
+  parseYamlStream,
+  resolveAliases,
+  MAX_ALIASED_CHARS,
+  MAX_DOCUMENT_BYTES,
+  MAX_YAML_DEPTH,
+} from "./compose.ts";
+import { listMapEntries, type MapEntry } from "./merge-keys.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { valueTypeNames } from "./messages/kinds.ts";
 import { isMisspelling, findClosestWord } from "./names.ts";
 import { formatDocumentPath, toUniquePathKey, type DocumentFieldPath } from "./path.ts";
 import { objectFromEntriesSafely } from "./schema/walk.ts";
-import { describeYamlError } from "./yaml-error.ts";
+import { describeUnknownTag, describeYamlError } from "./yaml-error.ts";
 
-const MAX_BYTES = 1024 * 1024;
 const MAX_ALIASED_VALUES = 10_000;
 const MAX_INDENTATION_CHARS = 4 * 1024 * 1024;
 /** YAML's limit for single-line keys is applied to explicit `? key` too, because every path below a key repeats it. */
@@ -89,7 +96,7 @@ export function decodeYamlDocument(source: string | Uint8Array, rootKeys: readon
 
 function readText(source: string | Uint8Array, lines: LineCounter): string {
   const size = typeof source === "string" ? Buffer.byteLength(source) : source.byteLength;
-  if (size > MAX_BYTES) throw new FatalDecodeError(yamlErrorMessages.tooLarge());
+  if (size > MAX_DOCUMENT_BYTES) throw new FatalDecodeError(yamlErrorMessages.tooLarge());
   let text: string;
   try {
     text = typeof source === "string" ? source : new TextDecoder("utf-8", { fatal: true }).decode(source);
@@ -166,7 +173,6 @@ function decodeDocument(
   const top = document.contents;
   if (!isMap(top)) throw new FatalDecodeError(yamlErrorMessages.notAMap(kindOf(top)), startOffset(top));
   const aliases = resolveAliases(document);
-  const keys = top.items.map((pair) => (isScalar(pair.key) ? pair.key.value : undefined)).filter(isText);
   const corium = top.items.filter((pair) => isScalar(pair.key) && pair.key.value === "corium");
   const context: Context = {
     ...decoder,
@@ -181,6 +187,9 @@ function decodeDocument(
     decoder.problems.push({ ...yamlErrorMessages.coriumTwice(line), path: [], offset: startOffset(duplicate.key) });
   }
   if (block === undefined) {
+    const keys = listEntries(context, top, undefined)
+      .map(({ pair }) => (isScalar(pair.key) ? pair.key.value : undefined))
+      .filter(isText);
     if (!keys.some((key) => rootKeys.includes(key))) {
       const known = ["corium", ...rootKeys];
       const key = keys.find((candidate) => isMisspelling(candidate, known));
@@ -217,6 +226,8 @@ interface Context extends Decoder {
   readonly positionOf: (offset: number) => TextPosition;
   readonly aliased: { count: number; chars: number };
   readonly indentation: { chars: number };
+  /** The offset of an enclosing `<<: *alias`. Merged values count as aliased, but keep their own positions. */
+  readonly mergedAt?: number;
 }
 
 function resolveAlias(context: Context, node: Node | null, offset: number): Node | null {
@@ -225,6 +236,18 @@ function resolveAlias(context: Context, node: Node | null, offset: number): Node
   if (target === undefined)
     throw new FatalDecodeError(yamlErrorMessages.aliasWithoutAnchor(), node.range?.[0] ?? offset);
   return target;
+}
+
+function countAliasedValue({ aliased }: Context, offset: number): void {
+  if (++aliased.count > MAX_ALIASED_VALUES) throw new FatalDecodeError(yamlErrorMessages.aliasBomb(), offset);
+}
+
+function listEntries(context: Context, map: YAMLMap, aliasAt: number | undefined): readonly MapEntry[] {
+  return listMapEntries(map, context.aliases, (mergedAt, depth) => {
+    const at = aliasAt ?? context.mergedAt ?? mergedAt;
+    if (depth > MAX_YAML_DEPTH) throw new FatalDecodeError(yamlErrorMessages.tooDeep(), at);
+    if (at !== undefined) countAliasedValue(context, at);
+  });
 }
 
 function countAliasedText({ aliased }: Context, node: Node | null, offset: number): void {
@@ -247,9 +270,11 @@ function readValue(
   if (depth > MAX_YAML_DEPTH) throw new FatalDecodeError(yamlErrorMessages.tooDeep(), aliasAt ?? startOffset(rawNode));
   const node = resolveAlias(context, rawNode, key ?? 0);
   const at = aliasAt ?? (isAlias(rawNode) ? startOffset(rawNode) : undefined);
-  if (at !== undefined && ++context.aliased.count > MAX_ALIASED_VALUES)
-    throw new FatalDecodeError(yamlErrorMessages.aliasBomb(), at);
-  if (at !== undefined) countAliasedText(context, node, at);
+  const expandedAt = context.mergedAt ?? at;
+  if (expandedAt !== undefined) {
+    countAliasedValue(context, expandedAt);
+    countAliasedText(context, node, expandedAt);
+  }
   const value = at ?? (node === null ? (key ?? 0) : startOffset(node));
   const isPlain = isScalar(node) && node.type === "PLAIN" && node.tag === undefined;
   const source = isScalar(node) && typeof node.source === "string" ? { source: node.source, isPlain } : {};
@@ -260,7 +285,7 @@ function readValue(
   context.places.set(formatDocumentPath(path), place).set(toUniquePathKey(path), place);
   if (node === null) return null;
   if ((isScalar(node) || isMap(node) || isSeq(node)) && !isCoreTag(node.tag)) {
-    context.problems.push({ ...yamlErrorMessages.tag(), path });
+    context.problems.push({ ...describeUnknownTag(node.tag), path });
   }
   if (isScalar(node)) {
     context.indentation.chars += measureIndentation(node.value, depth);
@@ -299,11 +324,13 @@ function readMap(
     context.problems.push({ ...yamlErrorMessages.template(), path });
     return {};
   }
-  for (const pair of map.items as Pair<Node, Node | null>[]) {
+  for (const { pair, mergedAt = context.mergedAt } of listEntries(context, map, at)) {
     const keyNode = resolveAlias(context, pair.key, at ?? 0);
     const offset = at ?? startOffset(pair.key);
-    if (at !== undefined || isAlias(pair.key)) countAliasedText(context, keyNode, offset);
+    if ((at ?? mergedAt) !== undefined || isAlias(pair.key)) countAliasedText(context, keyNode, offset);
     const key = isScalar(keyNode) ? keyNode.value : undefined;
+    // An entry that is refused here is not counted as a value below.
+    if (mergedAt !== undefined && (!isText(key) || entries.has(key))) countAliasedValue(context, mergedAt);
     if (typeof key !== "string") {
       const written = isScalar(keyNode) ? (keyNode.source ?? "null") : "?";
       context.problems.push({ ...yamlErrorMessages.nonStringKey(), path: [...path, written], offset });
@@ -320,7 +347,8 @@ function readMap(
       context.problems.push({ ...problem, path: here, offset });
       continue;
     }
-    entries.set(key, readValue(context, pair.value, here, offset, at, depth + 1));
+    const inner = mergedAt === undefined ? context : { ...context, mergedAt };
+    entries.set(key, readValue(inner, pair.value, here, offset, at, depth + 1));
   }
   return objectFromEntriesSafely([...entries]);
 }

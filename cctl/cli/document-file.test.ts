@@ -20,3 +20,12 @@ test("accepts an expired join token for a node in service, but not for a new nod
     error: { code: "document" },
   });
 });
+
+test("writes out merge keys, which an older node would refuse", async () => {
+  const host = fakeHost({ nowMs: 0 });
+  host.put("/a.yaml", "<<: { role: single }\n");
+  const context = { files: host.files, clock: host.clock } as unknown as Context;
+  expect(await readValidatedDocument(context, "/a.yaml", "new node")).toMatchObject({
+    value: { text: "role: single\n" },
+  });
+});

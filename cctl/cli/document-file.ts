@@ -1,15 +1,18 @@
 /** Reads a document file and validates it with the same code that a node uses, before cctl sends anything. */
 import { dirname } from "node:path";
 import { type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
+import { withoutMergeKeys } from "../../config/without-merge-keys.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
 import { readCheckedFile } from "./checked-file.ts";
 import type { CctlContext } from "./context.ts";
 import { listChartFiles } from "../../config/chart-files.ts";
-import { type LocalChartFile, readLocalChartFiles } from "./chart-files.ts";
+import type { LocalChartFile } from "../../offline/read-chart-files.ts";
+import { readLocalChartFiles } from "./chart-files.ts";
 
 export interface DocumentFile {
+  /** The text to send. It has no merge keys, so that an older node, or one that rolls back, can read it. */
   readonly text: string;
   /** `node.name`, when the document has one. */
   readonly name?: string;
@@ -40,12 +43,14 @@ export async function readValidatedDocument(
     },
   });
   if (!read.ok) return read;
-  const { text, value: document } = read.value;
+  const document = read.value.value;
+  const text = withoutMergeKeys(read.value.text);
+  if (!text.ok) return text;
   const { name } = document.node;
   const chartFiles = await readLocalChartFiles(context, listChartFiles(document), dirname(file));
   if (!chartFiles.ok) return chartFiles;
   return ok({
-    text,
+    text: text.value,
     chartFiles: chartFiles.value,
     secretFiles: listReferencedSecretFiles(document),
     ...(file === "-" ? {} : { directory: dirname(file) }),

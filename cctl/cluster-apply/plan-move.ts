@@ -65,7 +65,7 @@ export function openFirewalls(snapshot: ClusterSnapshot): ApplyPhase {
 /** Returns the document for the move, which has none of the file's other changes. */
 function renderMoveDocument(snapshot: ClusterSnapshot, one: PlannedMachine): string {
   const running = admitNewAddresses(snapshot, one);
-  const [before, after] = [running, one.text].map((text): unknown => parse(text));
+  const [before, after] = [running, one.text].map((text): unknown => parse(text, { merge: true }));
   return ADDRESS_FIELDS.reduce((text, path) => {
     const value = getValueAtPath(after, path);
     return value === undefined && getValueAtPath(before, path) === undefined ? text : withField(text, path, value);

@@ -4,6 +4,7 @@
  */
 import { type Alias, isAlias, isMap, isScalar, isSeq, LineCounter, type Node } from "yaml";
 import { measureIndentation, parseYamlStream, resolveAliases } from "../compose.ts";
+import { listMapEntries } from "../merge-keys.ts";
 import type { DocumentFieldPath } from "../path.ts";
 import { objectFromEntriesSafely } from "../schema/walk.ts";
 
@@ -47,6 +48,8 @@ export function readTree(source: string | Uint8Array): Tree {
   const aliases: ReadonlyMap<Alias, Node> = resolveAliases(document);
   const resolve = (node: unknown): unknown => (isAlias(node) ? aliases.get(node) : node);
   const anchored = new Map<unknown, Tree>();
+  // A merged entry keeps the origin at which it was first read.
+  const byPair = new Map<unknown, Tree>();
   function read(written: unknown, origin: DocumentFieldPath): Tree {
     const node = resolve(written);
     const shared = anchored.get(node);
@@ -58,10 +61,12 @@ export function readTree(source: string | Uint8Array): Tree {
   function convert(node: unknown, origin: DocumentFieldPath): Tree {
     if (isSeq(node)) return { kind: "list", origin, items: node.items.map((item, at) => read(item, [...origin, at])) };
     if (isMap(node)) {
-      const entries = node.items.map((pair) => {
+      const entries = listMapEntries(node, aliases).map(({ pair }) => {
         const keyNode = resolve(pair.key);
         const key = isScalar(keyNode) ? String(keyNode.value) : "";
-        return [key, read(pair.value, [...origin, key])] as const;
+        const tree = byPair.get(pair) ?? read(pair.value, [...origin, key]);
+        byPair.set(pair, tree);
+        return [key, tree] as const;
       });
       return { kind: "map", origin, entries: new Map(entries) };
     }

@@ -129,7 +129,7 @@ export const yamlErrorMessages = {
   ): ValidationProblem => {
     const hint =
       key === "<<"
-        ? "YAML 1.1 merge keys are not supported: write the fields out"
+        ? "to merge maps, write one unquoted << with a map or a list of maps, as in <<: [*a, *b]"
         : near !== undefined
           ? `did you mean ${quoteUserText(near)}?`
           : owner !== undefined

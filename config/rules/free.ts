@@ -5,8 +5,8 @@ import type { ValidationRuleContext } from "./rule.ts";
 
 /**
  * Checks a free-form map that is passed through unchanged. Integers above 2^53 are refused, because JavaScript and the
- * JSON handling in Helm and Kubernetes would alter their last digits. Merge keys are refused, because `<<` would arrive
- * as a literal key and the merged values would be lost.
+ * JSON handling in Helm and Kubernetes would alter their last digits. A `<<` that is left here was not a valid merge
+ * key, and is refused because the values that it was meant to merge would be lost.
  */
 export function checkFreeFormMap(context: ValidationRuleContext, path: DocumentFieldPath, value: unknown): void {
   if (typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value)) {

@@ -22,6 +22,6 @@ describe("k0s.patch", () =>
       "value k0s.patch.a[0]",
     ],
     ["accepts the largest safe integer", "role: single\nk0s: {patch: {a: 9007199254740991}}\n"],
-    ["refuses a merge key", "role: single\nk0s: {patch: {a: {<<: {b: 1}}}}\n", "unknown-key k0s.patch.a.<<"],
+    ["refuses a merge key without a map", "role: single\nk0s: {patch: {a: {<<: b}}}\n", "unknown-key k0s.patch.a.<<"],
     ["refuses a patch that is a string", "role: single\nk0s: {patch: spec}\n", "type k0s.patch"],
   ]));
