@@ -13,6 +13,7 @@ import { Secret } from "../lib/core/secret.ts";
 import { convertCaFile } from "./ca-bundle.ts";
 import { SMBIOS_SERIAL_PATH, listCloudInitWarnings } from "./cloud-init.ts";
 import { findKernelArgumentValue, parseCmdline, warningsForUnknownKernelArguments } from "./cmdline.ts";
+import { describeNetworkArgProblems } from "./network-args.ts";
 import { describeMissingDocument } from "./search-hints.ts";
 import {
   SECRETS_SUBDIRECTORY_NAME,
@@ -73,7 +74,7 @@ export const CLOUD_INIT_MERGED_CONFIG_PATH = "/var/lib/cloud/instance/cloud-conf
 export async function findDocument(host: Host, context: DocumentSearchContext): Promise<DocumentSearchResult> {
   const { paths, boot, cmdline } = context;
   const list = parseCmdline(cmdline);
-  const notes: string[] = [...warningsForUnknownKernelArguments(list)];
+  const notes: string[] = [...warningsForUnknownKernelArguments(list), ...describeNetworkArgProblems(cmdline)];
   // The operator of such media approves a plan first, so a forgotten seed or a baked document must not start anything.
   const marker = await host.files.stat(paths.awaitDocument);
   if (!marker.ok) return documentSearchFailure({ origin: paths.awaitDocument }, marker.error, notes);

@@ -4,6 +4,7 @@ import { findKernelArgumentValue, parseCmdline, warningsForUnknownKernelArgument
 import { findKernelArgRefusal, MAX_DOCUMENT_KERNEL_ARGS_LENGTH } from "../../config/kernel-args.ts";
 import { quoteUserText } from "../../config/messages/codes.ts";
 import { describeKernelArgRefusal } from "../../config/messages/host.ts";
+import { findNetworkArgProblem, isNetworkArgError } from "../../config/network-args.ts";
 import { validateDocumentSourceKernelArgs } from "../../config/source.ts";
 import { type AppError, appError } from "../../lib/core/app-error.ts";
 
@@ -31,6 +32,10 @@ export function validateMediaKernelArgs(args: readonly string[]): AppError | und
         : (warningsForUnknownKernelArguments(parseCmdline(argument))[0] ?? "remove the argument");
     const message = `kernel argument ${index + 1}, ${name}, is not allowed: ${describeKernelArgRefusal(refusal)}`;
     return appError("usage", message, { hint });
+  }
+  for (const [index, problem] of args.map(findNetworkArgProblem).entries()) {
+    if (problem !== undefined && isNetworkArgError(problem))
+      return appError("usage", `kernel argument ${index + 1}: ${problem.message}`, { hint: problem.hint });
   }
   const { length } = args.join(" ");
   if (length > MAX_DOCUMENT_KERNEL_ARGS_LENGTH) {
