@@ -93,6 +93,20 @@ test("one apply adds a VLAN and its sysctl, which later returns to the default o
   expect(fake.text(path)).toBe("2\n");
 });
 
+test("recreates a changed bridge and has its members rejoin, also on a rollback, and deletes a removed one", async () => {
+  const bridged = (isStpOn: boolean): string => `links: [${PRIMARY_LINK}, {name: v, vlan: {link: eno1, id: 7}},
+    {name: br0, bridge: {members: [eno2, v], stp: ${isStpOn}}}]`;
+  const { post, tell, network } = nodeWith(bridged(false));
+  const changed = await post(bridged(true));
+  const names = changed.kind === "answer" ? changed.answer.files.map(({ path }) => path.split("corium-")[1]) : [];
+  expect(names).toEqual(["br0.netdev", "eno2.network", "v.network"]);
+  expect(network.devices.get("br0")).toContain("STP=yes");
+  await tell(changed, "take-back");
+  expect(network.devices.get("br0")).toContain("STP=no");
+  await tell(await post(`links: [${PRIMARY_LINK}]`), "confirm");
+  expect([...network.devices.keys()]).toEqual([]);
+});
+
 test("a rollback restores the MTU", async () => {
   const { post, tell, network } = nodeWith(`links: [${PRIMARY_LINK}]`);
   const changed = await post(`links: [${PRIMARY_LINK}, {match: "${FAKE_INTERFACE_MACS.eno2}", mtu: 9000}]`);

@@ -45,6 +45,10 @@ export const isMacAddress = (text: string): boolean =>
     text,
   );
 
+/** Excludes the all-zero address, and multicast addresses, whose first byte is odd. */
+export const isUnicastMacAddress = (text: string): boolean =>
+  isMacAddress(text) && /^.[02468ace]/i.test(text) && /[1-9a-f]/i.test(text);
+
 /**
  * Rewrites a MAC address in lower case with colons, the only spelling that k0s matches. An interface name is returned
  * unchanged.

@@ -70,3 +70,24 @@ test("drops the final dot of a search domain and of an NTP server", () => {
   expect(renderDnsFiles(document)[0]?.content).toEndWith("Domains=example.net\n");
   expect(renderNtpFiles(document)[0]?.content).toEndWith("NTP=ntp.example.net\n");
 });
+
+test("a bond's MAC address is in its members' files too, so that they rejoin the recreated bond", () => {
+  const text = render("name: b, bond: {members: [eno1]}, macAddress: 52-54-00-AB-CD-EF");
+  expect(text).toContain("Kind=bond\nMACAddress=52:54:00:ab:cd:ef\n");
+  expect(text).toContain("Description=in b (active-backup, MACAddress=52:54:00:ab:cd:ef)\n");
+});
+
+test("dhcpMetric applies to DHCP and to router advertisements", () => {
+  const sections = render("match: eno1, dhcp4: true, dhcp6: true, dhcpMetric: 2000").split("\n\n");
+  const names = sections.filter((text) => text.includes("RouteMetric=2000")).map((text) => text.split("\n")[0]);
+  expect(names).toEqual(["[DHCPv4]", "[IPv6AcceptRA]"]);
+});
+
+test("each member of a bridge gets one file, which keeps no addresses", () => {
+  const links = "links: [{match: eno1, mtu: 9000}, {name: br0, bridge: {members: [eno1, eno2]}, mtu: 9000}]";
+  const members = renderNetworkdFiles(parse(links)).filter(({ path }) => path.includes("eno"));
+  expect(members.map(({ content }) => content.match(/^(?:MTUBytes|Bridge|KeepConfiguration)=.*/gm)?.join())).toEqual([
+    "MTUBytes=9000,Bridge=br0",
+    "MTUBytes=9000,Bridge=br0",
+  ]);
+});

@@ -17,16 +17,23 @@ export const NETWORKD_DIRECTORY = "/etc/systemd/network";
  * (80-).
  */
 export const NETWORKD_FILE_PREFIX = "40-corium-";
+/**
+ * The interface group of the document's bridges. It tells them from a CNI's bridges, which do not lead to the site's
+ * network. The number is arbitrary, but nodes have it in their files.
+ */
+export const UPLINK_BRIDGE_GROUP = 7443;
 export const RESOLVED_CONFIG_FILE = "/etc/systemd/resolved.conf.d/90-corium.conf";
 export const TIMESYNCD_CONFIG_FILE = "/etc/systemd/timesyncd.conf.d/90-corium.conf";
 export const waitForTimeSyncDropInPath = (unit: string): string =>
   `${SYSTEMD_UNIT_DIRECTORY}/${unit}.service.d/60-corium-time.conf`;
 
 /**
- * Returns the id by which the document refers to a link: an interface's name or MAC address, or the name of a bond or
- * VLAN.
+ * Returns the id by which the document refers to a link: an interface's name or MAC address, or the name of a bond,
+ * VLAN or bridge.
  */
 export const getLinkId = ({ match, name }: NetworkLinkSpec): string => match ?? name ?? "";
+
+export const listLinkMembers = ({ bond, bridge }: NetworkLinkSpec): readonly string[] => (bond ?? bridge)?.members ?? [];
 
 type Section = readonly [name: string, ...lines: string[]];
 
@@ -48,10 +55,40 @@ const matchNicSection = (id: string): Section => [
 /**
  * Renders the networkd files for the document's links. A reload reconfigures only links whose own file changed. Each
  * `Description` therefore repeats the settings from other files that require this link to be reconfigured: a member
- * must rejoin a recreated bond, and a VLAN is created by its parent link.
+ * must rejoin a recreated bond or bridge, and a VLAN is created by its parent link.
  */
 export function renderNetworkdFiles({ links = [] }: Pick<Document, "links">): readonly RenderedFile[] {
-  return links.flatMap((link) => [...renderDevice(link), renderNetwork(link, links)]);
+  return links.flatMap((link) => [...renderDevice(link), ...renderBridge(link, links), renderNetwork(link, links)]);
+}
+
+const macAddressLines = ({ macAddress }: NetworkLinkSpec): readonly string[] =>
+  macAddress === undefined ? [] : [`MACAddress=${macAddress}`];
+
+const mtuLines = (mtu: number | undefined): readonly string[] => (mtu === undefined ? [] : [`MTUBytes=${mtu}`]);
+
+const stpLine = ({ bridge }: NetworkLinkSpec): string => `STP=${bridge?.stp === true ? "yes" : "no"}`;
+
+const describeBridgePort = (bridge: NetworkLinkSpec): string =>
+  `in ${getLinkId(bridge)} (${[stpLine(bridge), ...macAddressLines(bridge)].join(", ")})`;
+
+/** Renders a bridge and those of its members that have no entry of their own. */
+function renderBridge(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): readonly RenderedFile[] {
+  if (link.bridge === undefined) return [];
+  const name = getLinkId(link);
+  const unlisted = link.bridge.members.filter((member) => !all.some((other) => getLinkId(other) === member));
+  return [
+    configFile(pathOf(name, "netdev"), [
+      ["NetDev", `Name=${name}`, "Kind=bridge", ...macAddressLines(link)],
+      ["Bridge", stpLine(link)],
+    ]),
+    ...unlisted.map((member) =>
+      configFile(pathOf(member, "network"), [
+        matchNicSection(member),
+        ["Link", "RequiredForOnline=no", ...mtuLines(link.mtu)],
+        ["Network", `Description=${describeBridgePort(link)}`, `Bridge=${name}`],
+      ]),
+    ),
+  ];
 }
 
 function renderDevice(link: NetworkLinkSpec): readonly RenderedFile[] {
@@ -68,7 +105,7 @@ function renderDevice(link: NetworkLinkSpec): readonly RenderedFile[] {
   ];
   return [
     configFile(pathOf(name, "netdev"), [
-      ["NetDev", `Name=${name}`, "Kind=bond"],
+      ["NetDev", `Name=${name}`, "Kind=bond", ...macAddressLines(link)],
       // Without MII monitoring, a bond keeps sending through an interface whose cable is unplugged.
       ["Bond", `Mode=${bond.mode}`, "MIIMonitorSec=100ms", ...options],
     ]),
@@ -76,7 +113,7 @@ function renderDevice(link: NetworkLinkSpec): readonly RenderedFile[] {
       configFile(pathOf(member, "network"), [
         matchNicSection(member),
         ["Link", "RequiredForOnline=no"],
-        ["Network", `Description=in ${name} (${[bond.mode, ...options].join(", ")})`, `Bond=${name}`],
+        ["Network", `Description=in ${name} (${[bond.mode, ...options, ...macAddressLines(link)].join(", ")})`, `Bond=${name}`],
       ]),
     ),
   ];
@@ -88,6 +125,9 @@ function renderNetwork(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): 
   const mtu = link.mtu ?? all.find((other) => getLinkId(other) === link.vlan?.link)?.mtu;
   const vlans = all.filter(({ vlan }) => vlan?.link === id).toSorted((a, b) => (getLinkId(a) < getLinkId(b) ? -1 : 1));
   const tags = vlans.map(({ vlan }) => vlan?.id).join(" ");
+  const bridge = all.find((other) => other.bridge?.members.includes(id));
+  const description = [...(tags === "" ? [] : [`carries ${tags}`]), ...(bridge ? [describeBridgePort(bridge)] : [])];
+  const dhcpMetric = link.dhcpMetric === undefined ? [] : [`RouteMetric=${link.dhcpMetric}`];
   const isRequired = !link.optional && (dhcp4 || dhcp6 || addresses.length > 0);
   const defaults = link.gateway.map((via) => ({
     to: via.includes(":") ? "::/0" : "0.0.0.0/0",
@@ -96,10 +136,10 @@ function renderNetwork(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): 
   }));
   return configFile(pathOf(id, "network"), [
     link.match === undefined ? ["Match", `Name=${id}`] : matchNicSection(id),
-    ["Link", `RequiredForOnline=${isRequired ? "yes" : "no"}`, ...(mtu === undefined ? [] : [`MTUBytes=${mtu}`])],
+    ["Link", `RequiredForOnline=${isRequired ? "yes" : "no"}`, ...mtuLines(mtu), ...(link.bridge === undefined ? [] : [`Group=${UPLINK_BRIDGE_GROUP}`])],
     [
       "Network",
-      ...(tags === "" ? [] : [`Description=carries ${tags}`]),
+      ...(description.length === 0 ? [] : [`Description=${description.join(", ")}`]),
       ...vlans.map((vlan) => `VLAN=${getLinkId(vlan)}`),
       ...addresses.map((address) => `Address=${address}`),
       `DHCP=${dhcp4 ? (dhcp6 ? "yes" : "ipv4") : dhcp6 ? "ipv6" : "no"}`,
@@ -107,14 +147,15 @@ function renderNetwork(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): 
       `LinkLocalAddressing=${dhcp6 || addresses.some((address) => address.includes(":")) ? "ipv6" : "no"}`,
       "LLMNR=no",
       // This keeps addresses that networkd did not set, such as the virtual IP, when the link is reconfigured.
-      "KeepConfiguration=static",
+      // A bridge's member must keep none.
+      bridge === undefined ? "KeepConfiguration=static" : `Bridge=${getLinkId(bridge)}`,
     ],
     // These settings match those of an unconfigured interface, so that the link keeps its lease.
-    ...(dhcp4 ? [["DHCPv4", "ClientIdentifier=mac", "UseHostname=no", "UseDomains=yes"] as const] : []),
+    ...(dhcp4 ? [["DHCPv4", "ClientIdentifier=mac", "UseHostname=no", "UseDomains=yes", ...dhcpMetric] as const] : []),
     ...(dhcp6
       ? ([
           ["DHCPv6", "UseHostname=no"],
-          ["IPv6AcceptRA", "UseDomains=yes"],
+          ["IPv6AcceptRA", "UseDomains=yes", ...dhcpMetric],
         ] as const)
       : []),
     ...[...defaults, ...link.routes].map(({ to, via, metric }): Section => [

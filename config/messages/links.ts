@@ -32,8 +32,8 @@ export const networkValidationMessages = {
       "set dns.servers, unless the node gets one from another interface or from nameserver= at boot",
     ),
   kindMissing: (): ValidationProblem =>
-    problem("missing", "a link must have one of match, bond or vlan", "for a physical interface, use e.g. match: eno1"),
-  nameMissing: (): ValidationProblem => problem("missing", "a bond or a VLAN needs a name", "e.g. bond0 or vlan7"),
+    problem("missing", "a link must have one of match, bond, vlan or bridge", "for a physical interface, use e.g. match: eno1"),
+  nameMissing: (): ValidationProblem => problem("missing", "a bond, VLAN or bridge needs a name", "e.g. bond0, vlan7 or br0"),
   membersMissing: (): ValidationProblem =>
     problem("missing", "a bond needs at least one member interface", "e.g. members: [eno1, eno2]"),
   cardName: (): ValidationProblem =>
@@ -47,7 +47,7 @@ export const networkValidationMessages = {
   parent: (link: string): ValidationProblem =>
     problem(
       "reference",
-      `${quoteUserText(link)} is not an interface or bond in links`,
+      `${quoteUserText(link)} is not an interface, bond or bridge in links`,
       "use the exact match or name of the parent entry; if it only carries VLANs, add an entry with only match",
     ),
   parentMtu: (mtu: number, most: number): ValidationProblem =>
@@ -101,6 +101,42 @@ export const networkValidationMessages = {
       "conflict",
       `${quoteUserText(card)} is a bond member and cannot hold the virtual IP`,
       "use the bond's name instead",
+    ),
+  macAddress: (text: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a unicast MAC address`,
+      'write out the address of a member, e.g. "52:54:00:12:34:56"',
+    ),
+  macAddressNotAllowed: (): ValidationProblem =>
+    problem(
+      "conflict",
+      "only a bond or a bridge can be given a MAC address",
+      "remove macAddress; to select an interface by its MAC address, put the address in match",
+    ),
+  generatedMac: (name: string): ValidationProblem =>
+    problem(
+      "generated-mac",
+      `${name} gets a generated MAC address, so DHCP reservations for its members do not apply to this link`,
+      `set macAddress on ${name} to the MAC address that has the reservation; in a cluster file, do so in each machine's document`,
+    ),
+  sharedMac: (name: string, other: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `${name} and ${other} would both have this MAC address`,
+      "put links in each machine's document, with a MAC address of that machine",
+    ),
+  haAmbiguousMac: (name: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `${name} can share this MAC address with its members and VLANs, so it does not identify one interface`,
+      `use the link's name instead, e.g. ${name}`,
+    ),
+  metricWithoutDhcp: (): ValidationProblem =>
+    problem(
+      "conflict",
+      "dhcpMetric does not apply to a link without DHCP",
+      "set dhcp4 or dhcp6 to true, or remove dhcpMetric; a static route has its own metric in routes",
     ),
   virtual: (address: string): ValidationProblem =>
     problem(

@@ -14,7 +14,7 @@ import { DEFAULT_BOND_MODE, ETHERNET_MTU, normalizeNetworkCidr, DEFAULT_ROUTE_ME
 import type { PartiallyValidDocument } from "../schema/root.ts";
 import { checkMutuallyExclusiveFields, definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
-type LinkDraft = NonNullable<NonNullable<PartiallyValidDocument["links"]>[number]>;
+export type LinkDraft = NonNullable<NonNullable<PartiallyValidDocument["links"]>[number]>;
 type ValueAtPath = readonly [path: DocumentFieldPath, text: string];
 
 /** Checks that physical interfaces, bonds and VLANs are consistent with each other and with the virtual IP. */
@@ -27,6 +27,8 @@ export function validateLinksConfig(context: ValidationRuleContext): void {
     checkBond(context, at, link);
     checkParent(context, at, link);
     checkRouters(context, at, link);
+    checkMacAddress(context, at, link);
+    checkDhcp(context, at, link);
     const hasIpv6 =
       link.dhcp6 === true || definedEntriesWithIndex(link.addresses).some(([, text]) => text.includes(":"));
     if (hasIpv6 && link.mtu !== undefined && link.mtu < 1280)
@@ -111,7 +113,7 @@ function checkNoDuplicates(
 }
 
 function checkKind(context: ValidationRuleContext, at: DocumentFieldPath): void {
-  const [kind, other] = ["match", "bond", "vlan"].filter((field) => context.given([...at, field]));
+  const [kind, other] = ["match", "bond", "vlan", "bridge"].filter((field) => context.given([...at, field]));
   const hasName = context.given([...at, "name"]);
   if (kind === undefined) context.report([...at, "match"], networkValidationMessages.kindMissing());
   else if (other !== undefined) checkMutuallyExclusiveFields(context, at, kind, other);
@@ -134,6 +136,30 @@ function checkParent(context: ValidationRuleContext, at: DocumentFieldPath, { vl
   } else if (links.every(([index]) => ["match", "name"].every((field) => context.isValidAt(["links", index, field])))) {
     context.report([...at, "vlan", "link"], networkValidationMessages.parent(vlan.link));
   }
+}
+
+function checkMacAddress(context: ValidationRuleContext, at: DocumentFieldPath, link: LinkDraft): void {
+  const { macAddress, name } = link;
+  if (macAddress === undefined) return;
+  const haInterface = normalizeInterfaceMatch(context.draft.ha?.interface ?? "");
+  if (link.match !== undefined || link.vlan !== undefined)
+    context.report([...at, "macAddress"], networkValidationMessages.macAddressNotAllowed());
+  else if (name !== undefined && haInterface === normalizeInterfaceMatch(macAddress))
+    context.report(["ha", "interface"], networkValidationMessages.haAmbiguousMac(name));
+}
+
+function checkDhcp(context: ValidationRuleContext, at: DocumentFieldPath, link: LinkDraft): void {
+  if (!context.isValidAt(at)) return;
+  if (link.dhcpMetric !== undefined && link.dhcp4 !== true && link.dhcp6 !== true)
+    context.report([...at, "dhcpMetric"], networkValidationMessages.metricWithoutDhcp());
+  // A VLAN has the MAC address of its parent.
+  const owner = link.vlan?.link ?? link.name;
+  if (link.dhcp4 !== true || owner === undefined) return;
+  const isGenerated = definedEntriesWithIndex(context.draft.links).some(
+    ([index, { name, bond, bridge }]) =>
+      name === owner && (bond ?? bridge) !== undefined && !context.given(["links", index, "macAddress"]),
+  );
+  if (isGenerated) context.report([...at, "dhcp4"], networkValidationMessages.generatedMac(owner));
 }
 
 function checkRouters(context: ValidationRuleContext, at: DocumentFieldPath, link: LinkDraft): void {

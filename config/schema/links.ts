@@ -9,7 +9,7 @@ import {
 } from "../ip.ts";
 import { networkValidationMessages } from "../messages/links.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import { isDnsName, isSafeInterfaceName, isLinkName, isMacAddress, normalizeInterfaceMatch } from "../names.ts";
+import { isDnsName, isSafeInterfaceName, isLinkName, isMacAddress, isUnicastMacAddress, normalizeInterfaceMatch } from "../names.ts";
 import { boundedListSchema, CIDR_CONSTRAINTS, checkedStringSchema, integerRangeSchema } from "./fields.ts";
 
 /**
@@ -17,6 +17,8 @@ import { boundedListSchema, CIDR_CONSTRAINTS, checkedStringSchema, integerRangeS
  * advertisements.
  */
 export const DEFAULT_ROUTE_METRIC = 100;
+/** The metric that networkd gives to routes from DHCP and router advertisements. */
+export const DEFAULT_DHCP_METRIC = 1024;
 export const ETHERNET_MTU = 1500;
 export const DEFAULT_BOND_MODE = "active-backup";
 
@@ -47,10 +49,12 @@ const distinct =
 /** A final dot only marks a name as fully qualified, which search domains and NTP servers are anyway. */
 const withoutFinalDot = (name: string): string => name.replace(/\.$/, "");
 
+const normalizeMembers = (members: string[]): string[] => members.map(normalizeInterfaceMatch).toSorted();
+
 const bond = z.strictObject({
   members: boundedListSchema(16, interfaceMatch).meta({
     minItems: 1,
-    normal: (members: string[]) => members.map(normalizeInterfaceMatch).toSorted(),
+    normal: normalizeMembers,
     description: "Physical interfaces in the bond.",
     rule: "1 to 16 names or MAC addresses of interfaces that are not used elsewhere in links",
     examples: [["eno1", "eno2"]],
@@ -88,7 +92,7 @@ const vlan = z.strictObject({
   link: interfaceMatch.meta({
     normal: normalizeInterfaceMatch,
     description: "Parent link that carries the VLAN.",
-    rule: "the match of a physical interface, or the name of a bond, in links",
+    rule: "the match of a physical interface, or the name of a bond or bridge, in links",
     examples: ["bond0"],
   }),
   id: integerRangeSchema(1, 4094).meta({
@@ -96,6 +100,25 @@ const vlan = z.strictObject({
     rule: "1 to 4094; must be unique on the parent link",
     examples: [7],
   }),
+});
+
+const bridge = z.strictObject({
+  members: boundedListSchema(16, interfaceMatch).meta({
+    minItems: 1,
+    normal: normalizeMembers,
+    description: "Ports of the bridge: physical interfaces, and bonds or VLANs in links.",
+    rule: "1 to 16 names or MAC addresses; a member has no addresses, DHCP or routes, and is in no other bridge or bond",
+    examples: [["eno1"]],
+  }),
+  stp: z
+    .boolean()
+    .optional()
+    .meta({
+      normal: (isOn?: boolean) => (isOn === true ? true : undefined),
+      description:
+        "Whether to run the Spanning Tree Protocol, which prevents loops and blocks each new port for 30 seconds. Default: false.",
+      examples: [true],
+    }),
 });
 
 export const normalizeNetworkCidr = (cidr: string): string => normalizeIp(clearCidrHostBits(cidr));
@@ -139,7 +162,7 @@ const link = z.strictObject({
   match: interfaceMatch.optional().meta({
     normal: (match?: string) => match && normalizeInterfaceMatch(match),
     description: "The physical network interface to configure.",
-    rule: "the interface's name or its own MAC address; set exactly one of match, bond and vlan",
+    rule: "the interface's name or its own MAC address; set exactly one of match, bond, vlan and bridge",
     examples: ["eno1", "52:54:00:12:34:56"],
   }),
   name: checkedStringSchema((value) => (isNewName(value) ? undefined : networkValidationMessages.name(value)), {
@@ -148,8 +171,8 @@ const link = z.strictObject({
   })
     .optional()
     .meta({
-      description: "Name of the bond or VLAN interface.",
-      rule: "up to 15 characters of a-z, 0-9, dots and hyphens; must be unique; required with bond and vlan, not allowed with match",
+      description: "Name of the bond, VLAN or bridge interface.",
+      rule: "up to 15 characters of a-z, 0-9, dots and hyphens; must be unique; required with bond, vlan and bridge, not allowed with match",
       examples: ["bond0"],
     }),
   bond: bond.optional().meta({
@@ -159,6 +182,23 @@ const link = z.strictObject({
   vlan: vlan
     .optional()
     .meta({ description: "Creates a tagged VLAN on another link.", examples: [{ link: "bond0", id: 7 }] }),
+  bridge: bridge.optional().meta({
+    description: "Creates a bridge, through which virtual machines and pods can join the network of its members.",
+    examples: [{ members: ["eno1"] }],
+  }),
+  macAddress: checkedStringSchema(
+    (value) => (isUnicastMacAddress(value) ? undefined : networkValidationMessages.macAddress(value)),
+    { pattern: "^[A-Fa-f0-9.:-]+$", maxLength: 17 },
+  )
+    .optional()
+    .meta({
+      valueless: "told",
+      normal: (mac?: string) => mac && normalizeInterfaceMatch(mac),
+      description:
+        "MAC address of the bond or bridge, and of the VLANs on it. Use a member's address to keep its DHCP reservation. Default: an address generated for this installation.",
+      rule: "a unicast MAC address; only with bond or bridge",
+      examples: ["52:54:00:12:34:56"],
+    }),
   addresses: boundedListSchema(
     16,
     checkedStringSchema(
@@ -182,6 +222,14 @@ const link = z.strictObject({
     .boolean()
     .default(false)
     .meta({ description: "Whether to accept IPv6 router advertisements and use DHCPv6.", examples: [true] }),
+  dhcpMetric: integerRangeSchema(1, 65535)
+    .optional()
+    .meta({
+      description:
+        "Metric of the routes from DHCP and router advertisements. The default route with the lowest metric is used; a gateway has 100. Default: 1024.",
+      rule: "1 to 65535; only with dhcp4 or dhcp6",
+      examples: [2000],
+    }),
   gateway: z
     .union([address, boundedListSchema(2, address)])
     .default([])
@@ -203,7 +251,7 @@ const link = z.strictObject({
   mtu: integerRangeSchema(576, 65535)
     .optional()
     .meta({
-      description: "MTU of the link in bytes. Default: 1500, or the parent link's MTU for a VLAN.",
+      description: "MTU of the link in bytes. Default: 1500, the parent link's MTU for a VLAN, or the lowest MTU of a bridge's members.",
       rule: "576 to 65535; at least 1280 with IPv6",
       examples: [9000],
     }),
@@ -223,7 +271,7 @@ export const networkLinksSchema = boundedListSchema(64, link)
     isSet: true,
     valueless: "told",
     description:
-      "Physical network interfaces, bonds and VLANs. An interface that is not listed keeps the configuration it had at boot.",
+      "Physical network interfaces, bonds, VLANs and bridges. An interface that is not listed keeps the configuration it had at boot.",
     rule: "at most 64 links; the address that identifies the node cannot be changed or removed",
     examples: [[{ match: "eno1", addresses: ["192.0.2.10/24"], gateway: "192.0.2.1" }]],
   });

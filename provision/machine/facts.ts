@@ -6,6 +6,7 @@ import type { Result } from "../../lib/core/result.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { CONTAINER_NIC_NAME } from "../../lib/core/hardware.ts";
+import { UPLINK_BRIDGE_GROUP } from "../../render/network.ts";
 
 export interface LinkAddress {
   readonly family: 4 | 6;
@@ -32,6 +33,8 @@ export interface NetworkLink {
   readonly isLoopback: boolean;
   /** The kind of virtual link, such as `wireguard`, `bridge` or `veth`. It is absent for a physical NIC. */
   readonly kind?: string;
+  /** True for a bridge that `links` created, unlike a CNI's. */
+  readonly isUplinkBridge?: true;
   readonly addresses: readonly LinkAddress[];
 }
 
@@ -78,6 +81,7 @@ const ipAddrSchema = z.array(
     mtu: z.number().default(0),
     address: z.string().default(""),
     permaddr: z.string().optional(),
+    group: z.string().optional(),
     link_type: z.string().default(""),
     linkinfo: z.looseObject({ info_kind: z.string().optional() }).optional(),
     addr_info: z
@@ -129,6 +133,7 @@ export function parseIpLinks(json: string): Result<readonly NetworkLink[], AppEr
         name: link.ifname,
         mac: link.address,
         ...(link.permaddr === undefined ? {} : { permanentMac: link.permaddr }),
+        ...(link.group === String(UPLINK_BRIDGE_GROUP) && { isUplinkBridge: true }),
         mtu: link.mtu,
         isUp: link.flags.includes("UP"),
         hasCarrier: link.flags.includes("LOWER_UP"),
@@ -183,10 +188,11 @@ export const parseMemTotalBytes = (text: string): number =>
 /** Returns true for a physical network interface, and false for loopback and virtual links. */
 export const isPhysicalNic = (link: NetworkLink): boolean => !link.isLoopback && link.kind === undefined;
 
-/** Bonds and VLANs are the kinds of link that a document's `links` can create. */
-export const isBondOrVlan = ({ kind }: NetworkLink): boolean => kind === "bond" || kind === "vlan";
+/** Returns true for the virtual links that a document's `links` can create and replace. */
+export const isVirtualUplink = ({ kind, isUplinkBridge }: NetworkLink): boolean =>
+  kind === "bond" || kind === "vlan" || isUplinkBridge === true;
 
-/** Lists the links to the site's network: the physical NICs, and the document's bonds and VLANs. */
+/** Lists the links to the site's network: the physical NICs, and the document's bonds, VLANs and bridges. */
 export const listUplinks = (
   document: Pick<Document, "links">,
   { links }: Pick<NetworkState, "links">,

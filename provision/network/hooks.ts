@@ -7,7 +7,7 @@ import type { ChangedFile, FileChangeHooks } from "../../lib/core/change-hooks.t
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
-import { isBondOrVlan } from "../machine/facts.ts";
+import { isVirtualUplink } from "../machine/facts.ts";
 import { readNetwork } from "./read.ts";
 import { findLinkById, listUnmetLinkConditions, parseDesiredLinkState, type DesiredLinkState } from "./parse.ts";
 import {
@@ -69,7 +69,7 @@ export const networkLinkChangeHooks: FileChangeHooks = {
 };
 
 /**
- * Deletes the bonds and VLANs whose files changed, and never any other link. networkd does not remove them, change a
+ * Deletes the bonds, VLANs and bridges whose files changed, and no other link. networkd does not remove them, change a
  * VLAN's tag, change the mode or LACP rate of a bond that is up, or reset an option that a file no longer has.
  */
 async function deleteDevices(host: Host, files: readonly ChangedFile[]): Promise<Result<void, AppError>> {
@@ -78,7 +78,9 @@ async function deleteDevices(host: Host, files: readonly ChangedFile[]): Promise
     // Read the links again each time, because deleting a bond also deletes its VLANs.
     const network = await readNetwork(host);
     if (!network.ok) return network;
-    if (!network.value.links.some((link) => link.name === name && isBondOrVlan(link))) continue;
+    const link = findLinkById(network.value, name);
+    // A bridge that networkd has only just created is not marked as an uplink yet.
+    if (link === undefined || !(isVirtualUplink(link) || link.kind === "bridge")) continue;
     const deleted = await runCommand(host, ["ip", "link", "delete", "dev", name]);
     if (!deleted.ok) return deleted;
     // If the reload arrives before the kernel's notification of the deletion, networkd still sees the old device and

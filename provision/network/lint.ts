@@ -1,27 +1,30 @@
 /** Pure checks of the document's `links` against this machine. */
 import type { Document, NetworkLinkSpec } from "../../config/document.ts";
-import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type Finding, errorFinding } from "../../lib/core/finding.ts";
 import { getIpFamily, isSameIpAddress } from "../../config/ip.ts";
 import {
   findDefaultRoute,
   listGlobalAddresses,
-  isBondOrVlan,
   isPhysicalNic,
+  isVirtualUplink,
   type NetworkLink,
   type NetworkState,
 } from "../machine/facts.ts";
 import type { PlanningFindingCode } from "../machine/finding-codes.ts";
 import { findLinkById, linkMatchesId } from "./parse.ts";
-import { getLinkId } from "../../render/network.ts";
+import { getLinkId, listLinkMembers } from "../../render/network.ts";
+import { findLinkEntry, findPreferredDhcpLink, keepsLease, type LinksChange } from "./leases.ts";
 
 const error = errorFinding<PlanningFindingCode>;
 
-const interfaceIdsOf = ({ match, bond }: NetworkLinkSpec): readonly string[] =>
-  bond?.members ?? (match === undefined ? [] : [match]);
+/** Lists the physical interfaces of an entry, without the bridge members that have an entry of their own. */
+const interfaceIdsOf = (link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): readonly string[] =>
+  link.match === undefined
+    ? listLinkMembers(link).filter((id) => !all.some((other) => getLinkId(other) === id))
+    : [link.match];
 
 /**
- * Checks that each network interface exists and is named only once, and that no bond or VLAN takes the name of another
+ * Checks that each network interface exists and is named only once, and that no new link takes the name of another
  * link.
  */
 export function lintNetworkInterfaces(
@@ -33,8 +36,8 @@ export function lintNetworkInterfaces(
   const taken = new Map<string, string>();
   const findings: Finding[] = [];
   for (const [index, link] of links.entries()) {
-    const path = `links[${index}].${link.bond === undefined ? "match" : "bond.members"}`;
-    for (const id of interfaceIdsOf(link)) {
+    const path = `links[${index}].${link.match === undefined ? `${link.bond ? "bond" : "bridge"}.members` : "match"}`;
+    for (const id of interfaceIdsOf(link, links)) {
       const nic = findLinkById({ links: nics }, id);
       if (nic === undefined) {
         if (!link.optional)
@@ -53,7 +56,7 @@ export function lintNetworkInterfaces(
           ),
         );
     }
-    if (network.links.some((other) => other.name === link.name && !isBondOrVlan(other))) {
+    if (network.links.some((other) => other.name === link.name && !isVirtualUplink(other))) {
       const message = `a network interface named '${link.name}' already exists on this machine`;
       findings.push(error("link-taken", `links[${index}].name`, message, "choose another name"));
     }
@@ -61,19 +64,8 @@ export function lintNetworkInterfaces(
   return findings;
 }
 
-interface LinksChange {
-  readonly running: Document;
-  readonly proposal: Document;
-  readonly recorded: RecordedNodeIps;
-  readonly network: NetworkState;
-}
-
 const hasStaticAddress = ({ addresses }: NetworkLinkSpec, address: string): boolean =>
   addresses.some((cidr) => isSameIpAddress(cidr.split("/")[0] ?? "", address));
-
-/** Returns the `links` entry that configures a link or has it as a bond member. */
-const entryOf = ({ links = [] }: Document, link: NetworkLink): NetworkLinkSpec | undefined =>
-  links.find((entry) => [getLinkId(entry), ...interfaceIdsOf(entry)].some((id) => linkMatchesId(link, id)));
 
 /** Returns the address that k0s chooses for a node with no recorded address: the one on the default route's link. */
 export function findAddressChosenByK0s(network: NetworkState): string | undefined {
@@ -116,25 +108,26 @@ export function lintNodeAddressesKept(change: LinksChange): readonly Finding[] {
     const gatewayEntry = proposal.links?.find(({ gateway }) =>
       gateway.some((via) => getIpFamily(via) === getIpFamily(address)),
     );
-    if (address === chosen && gatewayEntry !== undefined && gatewayEntry !== (staticEntry ?? entryOf(proposal, link))) {
+    if (address === chosen && gatewayEntry !== undefined && gatewayEntry !== (staticEntry ?? findLinkEntry(proposal, link))) {
       const reason = `which k0s chose from the default route; with a gateway on ${getLinkId(gatewayEntry)}, k0s would choose a different address`;
       return refuse(
         reason,
         "give that link routes instead of a gateway, or change the node's address with: cctl cluster move ADDR --file FILE",
       );
     }
-    return [];
+    const followsDefaultRoute = address === chosen || (proposal.ha.enabled && proposal.ha.interface === undefined);
+    const preferred = followsDefaultRoute ? findPreferredDhcpLink(change, link, staticEntry) : undefined;
+    if (preferred === undefined) return [];
+    return refuse(
+      `whose link must keep the default route; with these DHCP metrics, ${preferred} could take it`,
+      `give ${preferred} a higher dhcpMetric than ${link.name}`,
+    );
   });
 }
 
-/**
- * An address that no entry lists survives if its link is not reconfigured, or if it is a lease and the link keeps using
- * DHCP.
- */
-function keepsUndeclaredAddress({ running, proposal }: LinksChange, link: NetworkLink, address: string): boolean {
-  const [before, after] = [entryOf(running, link), entryOf(proposal, link)];
-  if (before === undefined && after === undefined) return true;
-  if (!link.addresses.some((own) => own.isDynamic && isSameIpAddress(own.address, address))) return false;
-  if (after === undefined) return isPhysicalNic(link);
-  return linkMatchesId(link, getLinkId(after)) && (getIpFamily(address) === 4 ? after.dhcp4 : after.dhcp6);
+/** An address that no entry lists survives if its link is not reconfigured, or if it is a lease that is kept. */
+function keepsUndeclaredAddress(change: LinksChange, link: NetworkLink, address: string): boolean {
+  if ([change.running, change.proposal].every((document) => findLinkEntry(document, link) === undefined)) return true;
+  const isLease = link.addresses.some((own) => own.isDynamic && isSameIpAddress(own.address, address));
+  return isLease && keepsLease(change, link, getIpFamily(address));
 }

@@ -2,21 +2,23 @@
  * Predicts the network that the document's links will produce, for a dry run that must not change anything. New DHCP
  * leases cannot be predicted.
  */
-import type { Document } from "../../config/document.ts";
+import type { Document, NetworkLinkSpec } from "../../config/document.ts";
 import { ETHERNET_MTU, DEFAULT_ROUTE_METRIC } from "../../config/schema/links.ts";
 import { getIpFamily } from "../../config/ip.ts";
 import type { NetworkLink, LinkAddress, NetworkState, NetworkRoute } from "../machine/facts.ts";
 import { findLinkById, linkMatchesId } from "./parse.ts";
-import { getLinkId } from "../../render/network.ts";
+import { getLinkId, listLinkMembers } from "../../render/network.ts";
 
 const NEW_LINK_DEFAULTS = {
-  mac: "",
   mtu: ETHERNET_MTU,
   isUp: true,
   hasCarrier: true,
   isLoopback: false,
   addresses: [],
 } as const;
+
+const kindOf = ({ bond, bridge }: NetworkLinkSpec): Pick<NetworkLink, "kind" | "isUplinkBridge"> =>
+  bridge === undefined ? { kind: bond === undefined ? "vlan" : "bond" } : { kind: "bridge", isUplinkBridge: true };
 
 function staticAddress(cidr: string): LinkAddress {
   const [address = "", prefix] = cidr.split("/");
@@ -30,12 +32,12 @@ export function predictNetworkState(
   let { links, routes } = network;
   for (const entry of entries) {
     const name = getLinkId(entry);
-    const newLink: NetworkLink = { ...NEW_LINK_DEFAULTS, name, kind: entry.bond === undefined ? "vlan" : "bond" };
+    const newLink: NetworkLink = { ...NEW_LINK_DEFAULTS, name, mac: entry.macAddress ?? "", ...kindOf(entry) };
     const link = findLinkById({ links }, name) ?? (entry.match === undefined ? newLink : undefined);
     if (link === undefined) continue;
     const isLeased = (family: 4 | 6): boolean => (family === 4 ? entry.dhcp4 : entry.dhcp6);
     const members = links.filter(
-      (candidate) => entry.bond?.members.some((id) => linkMatchesId(candidate, id)) === true,
+      (candidate) => listLinkMembers(entry).some((id) => linkMatchesId(candidate, id)),
     );
     const leases = link.addresses.filter(({ family, isDynamic }) => isDynamic && isLeased(family));
     links = [
@@ -47,7 +49,7 @@ export function predictNetworkState(
       device === link.name ? isLeased(family) : members.every((member) => member.name !== device);
     const route = { destination: "default", device: link.name, metric: DEFAULT_ROUTE_METRIC };
     routes = [
-      ...routes.filter(isRouteKept),
+      ...routes.filter(isRouteKept).map((kept) => kept.device === link.name ? { ...kept, metric: entry.dhcpMetric ?? kept.metric } : kept),
       ...entry.gateway.map((gateway) => ({ ...route, gateway, family: getIpFamily(gateway) })),
     ];
   }

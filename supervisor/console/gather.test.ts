@@ -52,6 +52,17 @@ test("keeps the last known addresses when ip times out", async () => {
   expect([await read(), await read(), await read()]).toEqual([eth0, eth0, []]);
 });
 
+test("shows the address of the document's bridge, but not of the CNI's", async () => {
+  const bridges = Object.entries({ br0: "7443", "kube-bridge": "default" }).map(([ifname, group]) => ({
+    ifname,
+    group,
+    linkinfo: { info_kind: "bridge" },
+    addr_info: [{ family: "inet", local: "192.0.2.9", prefixlen: 24 }],
+  }));
+  const read = createNodeAddressReader(fakeHost({ programs: { ip: () => JSON.stringify(bridges) } }));
+  expect(await read()).toEqual([{ link: "br0", address: "192.0.2.9/24" }]);
+});
+
 test("shows the status files in /run while the API is unreachable", async () => {
   const host = fakeHost({
     files: {

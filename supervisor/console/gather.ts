@@ -158,7 +158,7 @@ export function createNodeAddressReader(host: Host): () => Promise<InterfaceAddr
     const links = parseIpLinks(result.stdout);
     if (result.exitCode !== 0 || !links.ok) return known;
     known = links.value.flatMap((link) =>
-      link.isLoopback || link.kind === "veth" || link.kind === "bridge"
+      link.isLoopback || link.kind === "veth" || (link.kind === "bridge" && link.isUplinkBridge !== true)
         ? []
         : listGlobalAddresses(link).map(({ address, prefix }) => ({
             link: link.name,

@@ -15,6 +15,7 @@ import {
   findDefaultRoute,
   listGlobalAddresses,
   isPhysicalNic,
+  isVirtualUplink,
   type NetworkLink,
 } from "../../provision/machine/facts.ts";
 import { readNameservers } from "../../provision/first-boot/read-inputs.ts";
@@ -53,8 +54,7 @@ export async function readPreStartHealth(
   if (!cmdline.ok) return cmdline;
   const isOurs = (link: NetworkLink): boolean =>
     isPhysicalNic(link) ||
-    link.kind === "bond" ||
-    link.kind === "vlan" ||
+    isVirtualUplink(link) ||
     document.wireguard.some(({ name }) => name === link.name);
   const links = network.value.links.filter((link) => isOurs(link) && link.isUp && listGlobalAddresses(link).length > 0);
   const present = links.flatMap((link) => listGlobalAddresses(link).map(({ address }) => address));

@@ -63,6 +63,7 @@ export function fakeNetwork(host: FakeHost): FakeNetwork {
       prefixlen: Number(cidr.split("/")[1]),
       dynamic: cidr === network.lease && isLeased(ifname),
     })),
+    group: valuesOf(loaded.get(ifname) ?? "", "Group")[0] ?? "default",
     ...more,
   });
   const links = (): readonly object[] => [
