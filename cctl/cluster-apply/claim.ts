@@ -139,7 +139,7 @@ async function lookForMachine(session: ApplySession, machine: ClusterMachine): P
   }
   const [responder] = responders;
   // A machine that is booting our image can give its proof only once it has claimed itself.
-  const isBooting = mac !== undefined && netboot?.addressOf(mac) !== undefined;
+  const isBooting = mac !== undefined && (netboot?.addressesOf(mac) ?? []).length > 0;
   if (responder !== undefined && !isBooting) return ok({ machine, responder, isExpected: false });
   if (mac === undefined && addresses.length === 0) return ok({ machine, isExpected: false });
   const stage = mac === undefined ? undefined : netboot?.stageOf(mac);

@@ -27,12 +27,12 @@ export function listCandidateAddresses(
   machine: ClusterMachine,
   pins: readonly PinnedNode[],
 ): readonly NodeApiEndpoint[] {
-  const booted = machine.mac === undefined ? undefined : netboot?.addressOf(machine.mac);
+  const booted = machine.mac === undefined ? [] : (netboot?.addressesOf(machine.mac) ?? []);
   const pinned = [initialPins.get(machine.name), findRecordedPin(pins, record.get(), machine)].map(
     (pin) => pin?.address,
   );
   const host = hasOtherRecordedMac(record.get(), machine) ? undefined : record.get().machines[machine.name]?.host;
-  const texts = machine.address === undefined ? [booted, ...pinned, host] : [machine.address, booted];
+  const texts = machine.address === undefined ? [...booted, ...pinned, host] : [machine.address, ...booted];
   const addresses = texts.flatMap((address) => (address === undefined ? [] : (getMachineEndpoint({ address }) ?? [])));
   return [...new Map(addresses.map((address) => [formatNodeAddress(address), address])).values()];
 }

@@ -51,8 +51,8 @@ export interface NetbootOptions {
 }
 
 export interface NetbootServer {
-  /** Returns the IP address from which the machine's Linux last requested the root image. */
-  addressOf(mac: string): string | undefined;
+  /** Lists the IP addresses that the machine's installer may have. It is empty until Linux requests the root image. */
+  addressesOf(mac: string): readonly string[];
   /** Describes how far the machine has come, for a progress display. */
   stageOf(mac: string): string;
   /** Lists the other machines that tried to boot from the network. None of them was answered. */

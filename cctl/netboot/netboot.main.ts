@@ -14,6 +14,7 @@ import { buildDnsmasqArgv, buildSetprivArgv } from "./argv.ts";
 import { NETBOOT_CONNECTION_LIMITS, limitConnections } from "./connections.ts";
 import { checkPxeFilesAcceptConsent } from "./consent.ts";
 import { findPxeDirectories } from "./image.ts";
+import { createLeaseTracker } from "./leases.ts";
 import {
   LOADER_DIRECTORY,
   NETBOOT_HTTP_PORT,
@@ -75,7 +76,8 @@ export async function startNetboot(
   };
 
   const { files } = context;
-  const site = { files, directories: directories.value, network: network.value, machines, options, reportOnce };
+  const leases = createLeaseTracker();
+  const site = { files, directories: directories.value, network: network.value, machines, leases, options, reportOnce };
   const http = await startHttpServer(site);
   if (!http.ok) return http;
   const argv = [
@@ -93,7 +95,7 @@ export async function startNetboot(
     return dnsmasq;
   }
   return ok({
-    addressOf: (mac) => machines.get(mac)?.address,
+    addressesOf: leases.listInstallerAddresses,
     stageOf: (mac) =>
       machines.get(mac)?.stage ?? (options.prefersDisk(mac) ? NETBOOT_STAGES.waitingForDisk : NETBOOT_STAGES.waiting),
     unknownMacs: () => [...unknownMacs],

@@ -87,8 +87,8 @@ testNeeding(
     const { lan, options } = await getSite();
     await using server = await startNetbootProcess(lan.laptop, options);
     expect((await server.state()).machines).toEqual({
-      first: { stage: "waiting for it to boot from the network" },
-      second: { stage: "waiting for it to boot from its disk" },
+      first: { stage: "waiting for it to boot from the network", addresses: [] },
+      second: { stage: "waiting for it to boot from its disk", addresses: [] },
     });
   },
 );
@@ -107,10 +107,10 @@ for (const [runtime, needs, program] of [
     expect(await get(first, "start.ipxe")).not.toContain("sanboot");
     expect(await get(second, "start.ipxe")).toContain("sanboot");
     expect(await get(first, "find-disk.img", "--range", "3-6")).toBe("tent 206");
-    expect((await server.state()).machines["first"]?.address).toBeUndefined();
+    expect((await server.state()).machines["first"]?.addresses).toEqual([]);
     expect(await get(first, "root.squashfs")).toBe("content of root.squashfs 200");
     const { machines, reports } = await server.state();
-    expect(machines["first"]).toEqual({ stage: "downloading the root image", address: "192.0.2.11" });
+    expect(machines["first"]).toEqual({ stage: "downloading the root image", addresses: ["192.0.2.11"] });
     expect(reports[0]).toBe("second cannot boot the installer: the store is locked");
     expect((await curl(first, `tftp://${LAN_LAPTOP_ADDRESS}/snponly.efi`)).stdout).toBe("content of ipxe/snponly.efi");
     expect((await curl(first, `tftp://${LAN_LAPTOP_ADDRESS}/private.txt`)).stdout).toBe("");

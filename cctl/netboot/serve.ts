@@ -10,6 +10,7 @@ import { StreamError } from "../../lib/core/byte-stream.ts";
 import type { Files } from "../../lib/core/ports.ts";
 import { NETBOOT_CONNECTION_LIMITS, sendChunks } from "./connections.ts";
 import { type PxeDirectories, listPxeFiles } from "./image.ts";
+import type { LeaseTracker } from "./leases.ts";
 import {
   LOADER_DIRECTORY,
   NETBOOT_STAGES,
@@ -27,7 +28,6 @@ import { renderStartScript } from "./render.ts";
 export interface BootingMachine extends NetbootMachine {
   /** Absent until the machine sends a request, which one that boots straight from its disk never does. */
   stage?: string;
-  address?: string;
 }
 
 export interface NetbootSite {
@@ -36,6 +36,7 @@ export interface NetbootSite {
   readonly network: NetbootInterface;
   /** The listed machines, by MAC address. */
   readonly machines: ReadonlyMap<string, BootingMachine>;
+  readonly leases: LeaseTracker;
   readonly options: Pick<NetbootOptions, "overlayFor" | "prefersDisk" | "acknowledgesPcr7">;
   /** Reports a line, unless it has been reported before. */
   readonly reportOnce: (line: string) => void;
@@ -60,6 +61,7 @@ export async function handleNetbootRequest(
   const [, prefix, name = ""] = /^\/(\w+)\/(.*)$/.exec(request.url ?? "") ?? [];
   const architecture = ARCHITECTURE_NAMES.find((each) => each === prefix);
   if (architecture === undefined) return send(response, 404, "not found\n");
+  site.leases.recordRequest(machine.mac, address, name);
   const directory = site.directories.get(architecture);
   if (directory === undefined) {
     machine.stage = `no PXE files for ${architecture}`;
@@ -95,9 +97,9 @@ export async function handleNetbootRequest(
     return send(response, 500, "failed to read the file\n");
   }
   if (name === "boot.ipxe") machine.stage = NETBOOT_STAGES.kernel;
-  if (name === "root.squashfs") [machine.stage, machine.address] = [NETBOOT_STAGES.root, address];
+  if (name === "root.squashfs") machine.stage = NETBOOT_STAGES.root;
   // The initramfs downloads this file last.
-  if (name === "initrd") [machine.stage, machine.address] = [NETBOOT_STAGES.starting, address];
+  if (name === "initrd") machine.stage = NETBOOT_STAGES.starting;
   const { sizeBytes } = stat.value;
   // iPXE reads a disk image in ranges.
   const range = parseByteRange(request.headers.range, sizeBytes);

@@ -2,7 +2,7 @@
  * A LAN for network boot tests: a bridge and its hosts, each in a network namespace of its own. Nothing connects it to
  * the network of the machine that runs the tests.
  */
-import { mkdtempSync, readlinkSync, rmSync } from "node:fs";
+import { mkdtempSync, readlinkSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { runProgramOrThrow, startBackgroundProcess } from "../../sandbox/container/process.ts";
@@ -10,6 +10,14 @@ import { until } from "../../sandbox/until.ts";
 
 export const LAN_ROUTER_ADDRESS = "192.0.2.1";
 export const LAN_LAPTOP_ADDRESS = "192.0.2.2";
+
+const DHCPD_CONFIG = `authoritative;
+subnet 192.0.2.0 netmask 255.255.255.0 {
+  range 192.0.2.150 192.0.2.199;
+  option routers ${LAN_ROUTER_ADDRESS};
+  option ntp-servers ${LAN_ROUTER_ADDRESS};
+}
+`;
 
 /** An argv prefix that runs a command in a network namespace. */
 export type NamespacePrefix = readonly string[];
@@ -25,6 +33,8 @@ export interface TestLan {
   addTap(): Promise<{ readonly enter: NamespacePrefix; readonly name: string }>;
   /** Starts an ordinary DHCP server that knows nothing of network boot, and an NTP server. Reservations are by MAC. */
   startRouter(reservations?: Readonly<Record<string, string>>): Promise<void>;
+  /** Starts a router with ISC dhcpd instead, and returns the path of its lease file. */
+  startIscRouter(): Promise<string>;
   close(): Promise<void>;
 }
 
@@ -65,6 +75,12 @@ export async function createTestLan(): Promise<TestLan> {
     await until("the link", async () => (await runIpCommands(enter, ["link show eth0"])).includes("state UP"));
     return enter;
   };
+  const startRouterWith = async (dhcpServer: readonly string[]): Promise<void> => {
+    const router = await addHost(LAN_ROUTER_ADDRESS);
+    start([...router, ...dhcpServer]);
+    const ntpServer = JSON.stringify(join(import.meta.dir, "../../sandbox/qemu/ntp-server.ts"));
+    start([...router, process.execPath, "-e", `(await import(${ntpServer})).startNtpServer("${LAN_ROUTER_ADDRESS}")`]);
+  };
   return {
     directory,
     laptop: await addHost(LAN_LAPTOP_ADDRESS),
@@ -74,10 +90,8 @@ export async function createTestLan(): Promise<TestLan> {
       await runIpCommands(bridge, [`tuntap add ${name} mode tap`, `link set ${name} master br0 up`]);
       return { enter: bridge, name };
     },
-    startRouter: async (reservations = {}) => {
-      const router = await addHost(LAN_ROUTER_ADDRESS);
-      start([
-        ...router,
+    startRouter: (reservations = {}) =>
+      startRouterWith([
         "dnsmasq",
         "--no-daemon",
         "--conf-file=/dev/null",
@@ -88,14 +102,13 @@ export async function createTestLan(): Promise<TestLan> {
         "--dhcp-range=192.0.2.150,192.0.2.199",
         "--dhcp-option=option:ntp-server,0.0.0.0",
         ...Object.entries(reservations).map(([mac, address]) => `--dhcp-host=${mac},${address}`),
-      ]);
-      const ntpServer = JSON.stringify(join(import.meta.dir, "../../sandbox/qemu/ntp-server.ts"));
-      start([
-        ...router,
-        process.execPath,
-        "-e",
-        `(await import(${ntpServer})).startNtpServer("${LAN_ROUTER_ADDRESS}")`,
-      ]);
+      ]),
+    startIscRouter: async () => {
+      const [config, leases] = [join(directory, "dhcpd.conf"), join(directory, "dhcpd.leases")];
+      writeFileSync(config, DHCPD_CONFIG);
+      writeFileSync(leases, "");
+      await startRouterWith(["dhcpd", "-4", "-d", "--no-pid", "-cf", config, "-lf", leases, "eth0"]);
+      return leases;
     },
     close: async () => {
       for (const child of children) child.kill("SIGKILL");

@@ -33,7 +33,10 @@ if (started.ok) {
       unknownMacs: server.unknownMacs(),
       failure: failure && formatError(failure),
       machines: Object.fromEntries(
-        options.machines.map(({ name, mac }) => [name, { stage: server.stageOf(mac), address: server.addressOf(mac) }]),
+        options.machines.map(({ name, mac }) => [
+          name,
+          { stage: server.stageOf(mac), addresses: server.addressesOf(mac) },
+        ]),
       ),
     };
     process.stdout.write(`${JSON.stringify(state)}\n`);

@@ -17,7 +17,7 @@ export interface NetbootProcessState {
   readonly reports: readonly string[];
   readonly unknownMacs: readonly string[];
   readonly failure: string | undefined;
-  readonly machines: Readonly<Record<string, { readonly stage: string; readonly address?: string | undefined }>>;
+  readonly machines: Readonly<Record<string, { readonly stage: string; readonly addresses: readonly string[] }>>;
 }
 
 export interface NetbootProcess extends AsyncDisposable {

@@ -1,16 +1,20 @@
-// budget: 1800 s
-// needs: network namespaces, dnsmasq
-/** Tests which system real firmware starts when cctl sends a machine to its disk. */
+// budget: 3000 s
+// needs: network namespaces, dnsmasq, dhcpd
+/** Tests which system real firmware starts when cctl sends a machine to its disk, and installing beside ISC dhcpd. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildEmbeddedConfigCpio } from "../../iso/baked.ts";
+import { cctlPath } from "../../sandbox/qemu/node.ts";
 import type { VmOptions } from "../../sandbox/qemu/options.ts";
 import { type Vm, withVm } from "../../sandbox/qemu/vm.ts";
+import { until } from "../../sandbox/until.ts";
 import { createTestLan } from "../netboot/lan.ts";
 import { startNetbootProcess } from "../netboot/server.ts";
 import { createRawImage, makePartitionTable, runHostTool } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { getInstalledBaseDisk } from "./harness/installed.ts";
+import { runOnLaptop } from "./harness/laptop.ts";
 
 setDefaultTimeout(600_000);
 
@@ -80,3 +84,32 @@ for (const [name, firmware, hasIpxeRom] of [
       await vm.console.expect(/corium: downloading http/, 300_000);
     }));
 }
+
+test("installs a machine without a reservation beside ISC dhcpd, which gives it two addresses", async () => {
+  const site = await createTestLan();
+  await using _ = { [Symbol.asyncDispose]: () => site.close() };
+  const leaseFile = await site.startIscRouter();
+  const machine = `{ name: press-1, role: single, mac: "${MAC}", install: { disk: { type: nvme } } }`;
+  writeFileSync(join(site.directory, "cluster.yaml"), `all: { cluster: { name: press } }\nmachines: [${machine}]\n`);
+  const options: VmOptions = {
+    name: "netboot-dhcpd",
+    firmware: "bios",
+    mac: MAC,
+    memoryMiB: 2048,
+    disks: [{ serial: "system", bus: "nvme", bootIndex: 1, sizeMiB: 8192 }],
+    tap: { ...(await site.addTap()), hasIpxeRom: true },
+  };
+  const argv = [cctlPath, "cluster", "apply", "-f", "cluster.yaml", "--netboot", image.pxe, "--interface", "eth0"];
+  const applying = runOnLaptop(site, options.name, [...argv, "--yes"]);
+  // A BIOS tries the network only once.
+  await until("cctl's proxyDHCP server", async () =>
+    (await runHostTool([...site.laptop, "ss", "-Huln"])).includes(":4011"),
+  );
+  await withVm(options, async () => {
+    const { exitCode, output } = await applying;
+    expect([exitCode, output]).toEqual([0, expect.stringContaining("cluster press: applied")]);
+    const leased = [...new Set(readFileSync(leaseFile, "utf8").match(/(?<=^lease )\S+/gm))];
+    expect(leased).toHaveLength(2);
+    expect(output).toContain(`booted from your media, at ${leased[0]}`);
+  });
+}, 1_200_000);
