@@ -15,6 +15,8 @@ export function renderUpsConfig({ ups }: Document): readonly RenderedFile[] {
     'SHUTDOWNCMD "/usr/bin/systemctl --no-block poweroff"',
     // The delay is meant for warning users who are logged in.
     "FINALDELAY 0",
+    // Some UPSs report OFF while they supply power from the battery, and upsmon would then power the node off.
+    "OFFDURATION -1",
   ];
   return [{ path: UPS_CONFIG_FILE, mode: 0o600, content: `${lines.join("\n")}\n` }];
 }

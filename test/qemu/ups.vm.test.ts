@@ -33,7 +33,8 @@ ups: { server: ${QEMU_HOST_ADDRESS}, port: ${nut.port}, user: monuser, password:
 `);
   await waitForLogin();
   expect(await node.shell.must("systemctl is-active corium-guest-agent; true")).toBe("inactive");
-  await nut.setStatus("OB");
+  // Some UPSs report OFF during every outage.
+  await nut.setStatus("OB OFF");
   await node.until("the node to notice the outage", async () => (await readLog()).includes("on battery"));
   await node.until("the status to show the outage", async () => (await readStatus()).includes("is on battery"));
   await nut.setStatus("OL");
