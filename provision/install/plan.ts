@@ -25,6 +25,7 @@ import { err, ok } from "../../lib/core/result.ts";
 import { lintSystemTpmBinding } from "../../luks/lint.ts";
 import type { TpmFacts } from "../../luks/model.ts";
 import { type TargetWithLayout, planInstallSteps } from "./plan-steps.ts";
+import { lintDataPartitionSize } from "./size-lint.ts";
 import { hasPartialGpt } from "./marker.ts";
 import type { DataStorageSections } from "./data-disk-lint.ts";
 import { lintSystemDiskNotUsedForData } from "./data-disk-lint.ts";
@@ -112,10 +113,11 @@ export function planInstall(input: InstallInput): InstallPlan {
   );
   const planned = planTargetLayouts(targets, installation, input.image.rootBytes);
   if (!planned.ok) findings.push(planned.error);
-  const summary = { findings, disk: first.disk };
-  if (!planned.ok || hasErrors(findings)) return { steps: [], ...summary };
+  if (!planned.ok || hasErrors(findings)) return { steps: [], findings, disk: first.disk };
+  const layout = planned.value[0]?.layout;
+  if (layout !== undefined) findings.push(...lintDataPartitionSize(input.document, findSmallest(targets), layout));
   const steps = planInstallSteps(planned.value, installation, { ...input, args: composeSlotArgs(input) });
-  return { steps: [...wipeSteps(targets), ...steps], ...summary };
+  return { steps: [...wipeSteps(targets), ...steps], findings, disk: first.disk };
 }
 
 /** A disk to install to, with the document field that selects it. */
@@ -206,7 +208,7 @@ function planTargetLayouts(
   rootImageBytes: number,
 ): Result<readonly TargetWithLayout[], Finding> {
   const disks = listTargets(targets);
-  const smallest = disks.reduce((least, each) => (each.disk.sizeBytes < least.disk.sizeBytes ? each : least));
+  const smallest = findSmallest(targets);
   const layouts: TargetWithLayout[] = [];
   for (const [index, { disk }] of disks.entries()) {
     const name = index === 0 ? installation : deriveSecondDiskId(installation);
@@ -227,6 +229,9 @@ function planTargetLayouts(
 }
 
 const listTargets = (targets: Targets): readonly Target[] => targets.filter((each) => each !== undefined);
+
+const findSmallest = ([first, second = first]: Targets): Target =>
+  second.disk.sizeBytes < first.disk.sizeBytes ? second : first;
 
 /** Returns the installation id of a partly installed target, from the first disk's id or the second disk's twin id. */
 function findResumedInstallationId([first, second]: Targets): string | undefined {

@@ -176,6 +176,10 @@ export const PLANNING_FINDING_CODES = {
     meaning: "the disk is too small for its intended contents",
     hint: "use a larger disk; the message gives the required size",
   },
+  "small-system-disk": {
+    meaning: "the system disk leaves less than 8 GiB for k0s, container images, logs and upgrades",
+    hint: "use a disk of 16 GiB or more, or mount a data disk at /var/lib/k0s",
+  },
   installed: {
     meaning: "the disk contains a Corium installation",
     hint: "to erase that installation and its data and reinstall, set wipe: true and use --wipe-own",
