@@ -18,6 +18,8 @@ import { parseArgs } from "node:util";
 import { valid } from "semver";
 import { RENDER_VERSION } from "../apply/render-version.ts";
 import { listUnsignableKernelArgs, selectPersistentKernelArguments } from "../boot/slot-args.ts";
+import { formatRecoveryKeyWarning, waitsForRecoveryKey } from "../cctl/media/iso-summary.ts";
+import { parseDocument } from "../config/load.ts";
 import { raucCompatibleOf, type ImageRelease } from "../lib/bundle/model.ts";
 import { ARCHITECTURES, HOST_ARCHITECTURE } from "../lib/core/architecture.ts";
 import { MIGRATIONS } from "../state/migrations/list.ts";
@@ -32,6 +34,7 @@ import { fetchIpxeLoaders } from "./build/ipxe.ts";
 import { prepareK0sArtifact, getK0sArtifactVersion, formatK0sSimulatorWarning } from "./build/k0s.ts";
 import { exportBootloaderFiles, buildIso, buildPxeFiles } from "./build/media.ts";
 import { checkPackageLock, packageLockPathOf, updatePackageLock } from "./build/lock-file.ts";
+import { findOptionRomCaWarning } from "./build/option-rom-ca.ts";
 import { buildRootfs } from "./build/rootfs.ts";
 import { BuildError, hashDirectoryTrees, runBuildTool, logBuildProgress } from "./build/run.ts";
 import { readSecureBootKeys } from "./build/secure-boot-keys.ts";
@@ -199,6 +202,9 @@ async function build(): Promise<void> {
     throw new BuildError(
       `--args: remove ${unsignable.join(", ")}; with --secure-boot-keys, an argument that node.kernelArgs would refuse could let anyone with the ISO unlock your nodes`,
     );
+  const baked = values.config === undefined ? undefined : readFileSync(values.config, "utf8");
+  const document = baked && parseDocument(baked, { file: "--config", nowMs: Date.now() }).document;
+  if (document && waitsForRecoveryKey(document)) logBuildProgress(formatRecoveryKeyWarning(document));
   mkdirSync(out, { recursive: true });
 
   const k0s = prepareK0sArtifact({
@@ -270,7 +276,6 @@ async function build(): Promise<void> {
     return logBuildProgress(join(out, "root"));
   }
   const image = buildRootImage(rootfs, contents);
-  const baked = values.config === undefined ? undefined : readFileSync(values.config, "utf8");
   const verified =
     verifiedBoot &&
     signBootFiles(verifiedBoot, { ...image, version, args: slotArgs }, { args: values.args ?? "", baked });
@@ -331,6 +336,8 @@ async function build(): Promise<void> {
     logBuildProgress(`this image contains a k0s binary that is NOT listed in k0s/k0s.lock.json: ${values.k0s}`);
   if (k0s.name === "none") logBuildProgress("this image does not contain k0s");
   if (values["dev-shell"]) logBuildProgress("this image has a ROOT SHELL on ttyS1: for tests only");
+  const optionRomWarning = keys && findOptionRomCaWarning(keys.directory);
+  if (optionRomWarning !== undefined) logBuildProgress(optionRomWarning);
 }
 
 if (import.meta.main) {

@@ -59,7 +59,7 @@ async function readIsoDocument(
   }
   const { document: parsed } = checkDocumentOffline(text, { file, nowMs: context.clock.nowMs() });
   if (parsed === undefined) return fail("document", `${file} is invalid`);
-  if (waitsForRecoveryKey(parsed)) context.io.err(formatRecoveryKeyWarning(parsed));
+  if (waitsForRecoveryKey(parsed)) context.io.err(`cctl: ${formatRecoveryKeyWarning(parsed)}\n`);
   return ok({ file: file === "-" ? "standard input" : file, text, parsed, secrets: secrets.value });
 }
 

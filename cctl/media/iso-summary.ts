@@ -3,6 +3,7 @@ import { stringify } from "yaml";
 import { usableAgeRecipients } from "../../config/age-key.ts";
 import type { Document } from "../../config/document.ts";
 import { redactUrl } from "../../lib/core/redact-url.ts";
+import { PCR7_CONSENT } from "../../luks/lint.ts";
 import { type CustomizedIso, isIsoPrivate, type IsoAdditions } from "./model.ts";
 
 /** Hides the password and the query of a URL in a kernel argument. */
@@ -17,24 +18,28 @@ export function formatRecoveryKeyWarning({ role }: Document): string {
     role === "worker"
       ? "a worker cannot install itself encrypted without that, but `cctl cluster apply` sends the keys for you"
       : "to install unattended, enable backups and add the key that `cctl backup key` prints to backup.recipients";
-  return `cctl: warning: install.encrypt needs a recovery key, so a machine that boots this ISO does not install until it gets one\n  hint: claim each machine and run \`cctl luks recovery-system NODE\`; ${unattended}\n`;
+  return `warning: install.encrypt needs a recovery key, so a machine that boots this ISO does not install until it gets one\n  hint: claim each machine and run \`cctl luks recovery-system NODE\`; ${unattended}`;
 }
 
-export function describeDiskEffect({ document, documentSource, authority }: IsoAdditions): string {
+const SECURE_BOOT_NOTE = `A machine without Secure Boot refuses to encrypt with the TPM. If you only need to protect disks that leave the machine, add --kernel-arg ${PCR7_CONSENT}.`;
+
+export function describeDiskEffect({ document, documentSource, authority, kernelArgs }: IsoAdditions): string {
   if (documentSource !== undefined)
     return `A machine that boots this ISO follows the document at ${redactUrl(documentSource)}. If that has an install section, it installs WITHOUT ASKING.`;
   if (document === undefined) {
     const seed = authority === undefined ? ", or finds one on a seed drive" : "";
     return `A machine that boots this ISO writes to no disk until you send it a document${seed}.`;
   }
-  const { install } = document.parsed;
+  const { install, luks } = document.parsed;
   if (install === undefined)
     return "The document has no install section, so a machine that boots this ISO writes to no disk until you send it another document.";
   const settings = stringify(install, { collectionStyle: "flow", lineWidth: 0 }).trim();
   const when = waitsForRecoveryKey(document.parsed)
     ? "once `cctl luks recovery-system NODE` has sent it a key"
     : "WITHOUT ASKING";
-  return `A machine that boots this ISO installs Corium ${when}, and then sets up any storage in the document. A disk that holds data is erased only where the document says wipe.\n  install: ${settings}`;
+  const usesTpm = install.encrypt === "tpm2" || luks.some(({ unlock }) => unlock === "tpm2");
+  const condition = usesTpm && !kernelArgs.includes(PCR7_CONSENT) ? `\n${SECURE_BOOT_NOTE}` : "";
+  return `A machine that boots this ISO installs Corium ${when}, and then sets up any storage in the document. A disk that holds data is erased only where the document says wipe.\n  install: ${settings}${condition}`;
 }
 
 function describeNextStep({ authority, document }: IsoAdditions): string {

@@ -1,5 +1,6 @@
 /** `./dev secure-boot-keys DIR` creates the keys for `./dev image --secure-boot-keys DIR`. */
 import { join, resolve } from "node:path";
+import { findOptionRomCaWarning } from "./option-rom-ca.ts";
 import { BuildError } from "./run.ts";
 import { createSecureBootKeys } from "./secure-boot-keys.ts";
 
@@ -18,6 +19,7 @@ try {
   process.stdout
     .write(`Created Secure Boot keys in ${path}. Back them up and keep them secret: you need them for every upgrade,
 and anyone who has them can unlock a stolen node.
+${findOptionRomCaWarning(path) ?? ""}
 Next: sudo ./dev image --secure-boot-keys ${path}
 `);
 } catch (error) {

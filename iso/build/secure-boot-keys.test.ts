@@ -3,6 +3,7 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { cpSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { findOptionRomCaWarning } from "./option-rom-ca.ts";
 import { runBuildTool } from "./run.ts";
 import { createSecureBootKeys, readSecureBootKeys, signForGrub, writeEnrollmentFiles } from "./secure-boot-keys.ts";
 import { readCertificates } from "./signing.ts";
@@ -78,4 +79,15 @@ test("db gets the owner's and the extra certificates, and only PK replaces what 
     true,
     true,
   ]);
+});
+
+test("asks for the option ROM CA until db-extra.pem has a certificate with its fingerprint", () => {
+  const copy = copyKeys("option-rom");
+  const [extra, authority] = [join(copy, "db-extra.pem"), join(copy, "KEK.pem")];
+  const sha256 = readCertificates(authority)[0].fingerprint256.replaceAll(":", "").toLowerCase();
+  expect(findOptionRomCaWarning(copy, sha256)).toContain(`add it to ${extra}`);
+  cpSync(join(copy, "PK.pem"), extra);
+  expect(findOptionRomCaWarning(copy, sha256)).toContain("do NOT clear");
+  writeFileSync(extra, readFileSync(authority), { flag: "a" });
+  expect(findOptionRomCaWarning(copy, sha256)).toBeUndefined();
 });

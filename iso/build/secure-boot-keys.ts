@@ -12,7 +12,7 @@ const FIRMWARE_KEYS = ["PK", "KEK", "db"] as const;
 /** GRUB verifies only OpenPGP signatures. */
 const GRUB_KEY_FILE = "grub.pgp";
 /** An optional file with more certificates for `db`, such as those of a card's option ROM. */
-const EXTRA_CERTIFICATES_FILE = "db-extra.pem";
+export const EXTRA_CERTIFICATES_FILE = "db-extra.pem";
 const RESTORE_HINT = "restore the key directory from your backup, because installed nodes accept no other keys";
 const OWNER_GUID = "c0000000-0000-4000-8000-000000000002";
 
@@ -96,7 +96,7 @@ function importGrubKey(gpg: (...args: readonly string[]) => string, path: string
   throw new BuildError(`${path}: expected an OpenPGP secret key; ${RESTORE_HINT}`);
 }
 
-function readExtraCertificates(directory: string): readonly Uint8Array[] {
+export function readExtraCertificates(directory: string): readonly Uint8Array[] {
   const path = join(directory, EXTRA_CERTIFICATES_FILE);
   return existsSync(path) ? readCertificates(path).map(({ raw }) => raw) : [];
 }

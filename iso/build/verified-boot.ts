@@ -57,7 +57,7 @@ function buildSignedGrub(
   rmSync(root, { recursive: true });
 }
 
-/** Returns the Microsoft CAs that sign option ROMs. Their certificates come from the signatures of Debian's shim. */
+/** Returns the Microsoft CAs that sign Debian's shim. Older option ROMs have the same signer. */
 function extractOptionRomAuthorities({ boot, work }: VerifiedBootOptions): readonly Uint8Array[] {
   const shim = join(boot.directory, efiProgramNamesOf(boot.architecture).shim);
   const signature = join(work, "shim.p7");
