@@ -1,6 +1,6 @@
 /** The `validate`, `schema` and `explain` commands. They run anywhere and use the same code as the node. */
 import { open } from "node:fs/promises";
-import type { CliCommandHandler, CommandIo } from "../lib/core/command.ts";
+import { type CliCommandHandler, type CommandIo, readBinaryStdin } from "../lib/core/command.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { ParsedDocument } from "../config/load.ts";
 import { isClusterFile } from "../config/cluster/detect.ts";
@@ -10,6 +10,7 @@ import { yamlErrorMessages } from "../config/messages/decode.ts";
 import { formatFinding, escapeControlCharacters } from "../lib/core/finding.ts";
 import { checkDocumentOffline } from "./check-document.ts";
 import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } from "./offline-arguments.ts";
+import { unwrapUserData } from "../config/user-data.ts";
 import { decodeUserText, detectTextEncoding } from "../lib/core/text.ts";
 
 const VALIDATE_SPEC: OfflineCommandSpec = {
@@ -101,9 +102,9 @@ export async function loadAndCheckDocument(
   ) => LoadedDocument | Promise<LoadedDocument> = checkDocumentOffline,
 ): Promise<LoadedDocument> {
   const name = file === "-" ? "standard input" : file;
-  let content: string | Uint8Array;
+  let bytes: Uint8Array;
   try {
-    content = file === "-" ? await io.readStdin() : await readFileCapped(file);
+    bytes = file === "-" ? await readBinaryStdin(io) : await readFileCapped(file);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : "unreadable";
     return {
@@ -111,6 +112,9 @@ export async function loadAndCheckDocument(
       omitted: 0,
     };
   }
+  const plain = unwrapUserData(bytes);
+  if (!plain.ok) return { findings: [{ severity: "error", path: "", ...plain.error, file: name }], omitted: 0 };
+  const content = file === "-" ? decodeUserText(plain.value) : plain.value;
   const options = { file: name, nowMs: Date.now() };
   // UTF-8 and oversized files stay bytes, so that the parser reports invalid bytes and the size.
   if (typeof content === "string" || content.length > MAX_FILE_BYTES || detectTextEncoding(content) === "utf-8")

@@ -1,9 +1,12 @@
 /** Reads a document or a cluster file for a command, and reports what validation finds in it. */
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
+import { unwrapUserData } from "../../config/user-data.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { readBinaryStdin } from "../../lib/core/command.ts";
 import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { readUserText } from "../store/user-text.ts";
+import { decodeUserText } from "../../lib/core/text.ts";
+import { MAX_USER_TEXT_BYTES } from "../store/user-text.ts";
 import type { CctlContext } from "./context.ts";
 
 interface FileCheck<T> {
@@ -23,16 +26,22 @@ export async function readCheckedFile<T>(
   path: string,
   { checksExpiry, consequence, check }: FileCheck<T>,
 ): Promise<Result<{ readonly text: string; readonly value: T }, AppError>> {
-  const read = path === "-" ? ok(await context.io.readStdin()) : await readUserText(context.files, path);
+  const read =
+    path === "-"
+      ? ok(await readBinaryStdin(context.io))
+      : await context.files.read(path, { maxBytes: MAX_USER_TEXT_BYTES });
   if (!read.ok) return fail("document", `failed to read ${path}`, { cause: read.error });
   const file = path === "-" ? "standard input" : path;
   const nowMs = checksExpiry ? context.clock.nowMs() : NOW_MS_FOR_APPLIED_DOCUMENT;
-  const { findings, value } = check(read.value, { file, nowMs });
-  if (value === undefined || hasErrors(findings)) {
-    return fail("document", `${file} is invalid; ${consequence}`, {
-      details: findings.flatMap((finding) => formatFinding(finding).split("\n")),
+  const refuse = (problems: readonly Finding[]): Result<never, AppError> =>
+    fail("document", `${file} is invalid; ${consequence}`, {
+      details: problems.flatMap((finding) => formatFinding(finding).split("\n")),
     });
-  }
+  const plain = unwrapUserData(read.value);
+  if (!plain.ok) return refuse([{ severity: "error", path: "", ...plain.error, file }]);
+  const text = decodeUserText(plain.value);
+  const { findings, value } = check(text, { file, nowMs });
+  if (value === undefined || hasErrors(findings)) return refuse(findings);
   for (const warning of findings) context.io.err(`${formatFinding(warning)}\n`);
-  return ok({ text: read.value, value });
+  return ok({ text, value });
 }

@@ -4,7 +4,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { decodeUserText } from "../../lib/core/text.ts";
 
 /** Far above any valid input. It stops a wrong path, such as that of an ISO or a device, from filling the memory. */
-const MAX_USER_TEXT_BYTES = 32 * 1024 * 1024;
+export const MAX_USER_TEXT_BYTES = 32 * 1024 * 1024;
 
 /** Reads a text file that the user may have saved with an editor or a shell redirection, in UTF-8 or UTF-16. */
 export async function readUserText(

@@ -8,6 +8,8 @@ export interface CommandIo {
   readonly out: (text: string) => void;
   readonly err: (text: string) => void;
   readonly readStdin: () => Promise<string>;
+  /** Reads stdin without decoding it. Absent if the input can only be text. */
+  readonly readStdinBytes?: () => Promise<Uint8Array>;
   /** Prompts the user for one line. Absent if stdin or stderr is not a terminal. */
   readonly ask?: Prompt | undefined;
   /** Prompts like `ask`, but does not echo the input. */
@@ -20,6 +22,10 @@ export interface CommandIo {
   /** The program name for usage and error messages. Defaults to `corium`. */
   readonly program?: string;
 }
+
+/** Reads input that may be binary, such as a compressed document. */
+export const readBinaryStdin = async (io: CommandIo): Promise<Uint8Array> =>
+  (await io.readStdinBytes?.()) ?? new TextEncoder().encode(await io.readStdin());
 
 /** A command's entry point. It receives the arguments after the command name and returns the exit status. */
 export type CliCommandHandler = (argv: readonly string[], io: CommandIo) => Promise<number>;

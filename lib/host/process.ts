@@ -43,7 +43,8 @@ const isInteractive = (): boolean => process.stdin.isTTY === true && process.std
 const io: CommandIo = {
   out: (text) => writeOutput("stdout", text),
   err: (text) => writeOutput("stderr", text),
-  readStdin,
+  readStdin: async () => decodeUserText(await readStdinBytes()),
+  readStdinBytes,
   get ask() {
     return isInteractive() ? ask : undefined;
   },
@@ -61,7 +62,7 @@ const io: CommandIo = {
 };
 
 /** Reads stdin, stopping once it exceeds 2 MiB because the input may be endless. */
-async function readStdin(): Promise<string> {
+async function readStdinBytes(): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   // Exit on a signal, because a command that waits for input has changed nothing yet and would otherwise keep waiting.
@@ -74,7 +75,7 @@ async function readStdin(): Promise<string> {
     if (length > 2 * 1024 * 1024) break;
   }
   stopping.signal.removeEventListener("abort", leave);
-  return decodeUserText(Buffer.concat(chunks));
+  return Buffer.concat(chunks);
 }
 
 const ask = async (question: string): Promise<string | undefined> =>
