@@ -6,6 +6,7 @@ import { nodePaths } from "../lib/core/paths.ts";
 import { err, ok } from "../lib/core/result.ts";
 import { TEST_CA_PEM } from "../test/fuzz/secrets.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
+import { terraformUserData } from "../test/support/seeds.ts";
 import { findDocument } from "./find-document.ts";
 import type { SeedFile, DocumentSearchResult } from "./source.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
@@ -128,7 +129,7 @@ describe("precedence", () => {
     expect(expectFound(await find({ files: same })).notes).toEqual([]);
   });
 
-  test("warns that a network-config next to the user-data is ignored", async () => {
+  test("warns that meta-data and network-config on the boot media are ignored", async () => {
     const seed = {
       [`${MEDIUM}/user-data`]: `corium:\n  ${single}`,
       [`${MEDIUM}/meta-data`]: "",
@@ -136,9 +137,39 @@ describe("precedence", () => {
     };
     const source = expectFound(await find({ files: seed }));
     expect(source.origin).toBe(`${MEDIUM}/user-data`);
-    expect(source.notes).toHaveLength(1);
-    expect(source.notes[0]).toContain(`${MEDIUM}/network-config is ignored`);
-    expect(source.notes[0]).toContain("ip=");
+    expect(source.notes).toEqual([
+      expect.stringMatching(/meta-data is ignored.*node\.name/),
+      expect.stringMatching(/network-config is ignored.*links/),
+    ]);
+  });
+
+  test("unwraps user-data from every source, and pins the file as it is served", async () => {
+    const wrapped = terraformUserData(single);
+    const pinned = {
+      cmdline: `corium.config=https://seed.example/a corium.config.sha256=${sha256Of(wrapped)}`,
+      http: serve(wrapped),
+    };
+    const inFiles = Object.keys(files).map((path) => ({
+      files: { [path]: wrapped },
+      cmdline: path === IMAGE_CONFIG ? "" : cmdline,
+    }));
+    for (const world of [
+      ...inFiles,
+      { seeds: [cidataSeed(wrapped)] },
+      pinned,
+      { ...pinned, files: { [NODE_CONFIG]: single } },
+    ])
+      expect(await find(world)).toMatchObject({ text: single, sha256: sha256Of(single) });
+    expect((await find({ seeds: [cidataSeed(terraformUserData("users: []"))] })).kind).toBe("none");
+  });
+
+  test("never skips user-data that is a document with a syntax error, in UTF-16 or truncated", async () => {
+    const search = (data: string | Uint8Array) =>
+      find({ files: { [IMAGE_CONFIG]: single, [`${MEDIUM}/user-data`]: data } });
+    for (const text of [`${single}node:\n\tname: a\n`, '"corium":\n\trole: single\n'])
+      expect(expectFound(await search(text)).text).toBe(text);
+    expect(expectFailed(await search(Buffer.from(`\ufeff${single}`, "utf16le"))).text).toContain("not UTF-8");
+    expect(expectFailed(await search(terraformUserData(single).slice(0, 60))).text).toContain("truncated");
   });
 
   test("reads user-data with a BOM and CRLF line endings, or without a #cloud-config line", async () => {

@@ -35,8 +35,7 @@ import {
   decodeUtf8Strictly,
   documentSearchFailure,
   evaluateDocumentSource,
-  IGNORED_NOCLOUD_FILES,
-  formatIgnoredSeedFileNote,
+  listIgnoredSeedFileNotes,
   addHttpSecretsWarning,
 } from "./source.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
@@ -59,7 +58,7 @@ const MAX_BYTES = 1024 * 1024;
 const AWAITING_DOCUMENT_NOTE =
   "the boot media tell this node to wait for cctl, so seeds, corium.config= and an embedded document are ignored";
 /** If the image includes cloud-init, Corium lets it read the seed media and uses its merged result. */
-const CLOUD_INIT = "/usr/bin/cloud-init";
+export const CLOUD_INIT_PATH = "/usr/bin/cloud-init";
 /**
  * The merged cloud-config that cloud-init writes. cloud-init has already applied everything in it except the `corium`
  * block.
@@ -148,8 +147,8 @@ async function noteShadowed(
  * because it might disagree.
  */
 async function findSeed(host: Host, context: DocumentSearchContext, notes: string[]): Promise<DocumentSearchResult> {
-  const cloudInit = await host.files.stat(CLOUD_INIT);
-  if (!cloudInit.ok) return documentSearchFailure({ origin: CLOUD_INIT }, cloudInit.error, notes);
+  const cloudInit = await host.files.stat(CLOUD_INIT_PATH);
+  if (!cloudInit.ok) return documentSearchFailure({ origin: CLOUD_INIT_PATH }, cloudInit.error, notes);
   if (cloudInit.value !== null) return tryCandidate(fileCandidate(host, CLOUD_INIT_MERGED_CONFIG_PATH, false), notes);
   const serial = await host.files.readText(SMBIOS_SERIAL_PATH, { maxBytes: 4096 });
   notes.push(...listCloudInitWarnings(parseCmdline(context.cmdline), serial.ok ? serial.value : ""));
@@ -195,10 +194,8 @@ async function describeMissingFiles(
 }
 
 async function noteUnusedFiles(host: Host, directory: string, notes: string[]): Promise<void> {
-  for (const name of IGNORED_NOCLOUD_FILES) {
-    const file = await host.files.stat(`${directory}/${name}`);
-    if (file.ok && file.value !== null) notes.push(formatIgnoredSeedFileNote(name, `${directory}/${name}`));
-  }
+  const names = await host.files.list(directory);
+  if (names.ok) notes.push(...listIgnoredSeedFileNotes(names.value, false, (name) => `${directory}/${name}`));
 }
 
 /**
@@ -221,20 +218,23 @@ async function findPinned(
     });
     return { kind: "failed", error, retryable: false, notes };
   }
+  const found = evaluateDocumentSource(argument, read.value, notes);
+  if (found.kind === "failed") return found;
+  // The pin is that of the file as it is served, but an installation stores the document without its wrapping.
+  const documentSha256 = found.kind === "found" ? found.sha256 : pin;
   for (const search of others) {
-    const found = await search(notes);
-    if (found.kind === "failed") return found;
-    if (found.kind === "none" || found.sha256 === pin) continue;
+    const other = await search(notes);
+    if (other.kind === "failed") return other;
+    if (other.kind === "none" || other.sha256 === documentSha256) continue;
     const error = appError(
       "conflict",
-      `${argument.origin} is pinned by its checksum, but ${found.origin} holds a different document`,
+      `${argument.origin} is pinned by its checksum, but ${other.origin} holds a different document`,
       {
-        hint: `remove either ${found.origin} or the corium.config kernel arguments`,
+        hint: `remove either ${other.origin} or the corium.config kernel arguments`,
       },
     );
     return { kind: "failed", error, retryable: false, notes };
   }
-  const found = evaluateDocumentSource(argument, read.value, notes);
   if (found.kind !== "found") return found;
   const pinned: FoundDocument = { ...found, pinned: true };
   return argument.origin.startsWith("corium.config=http://") ? addHttpSecretsWarning(pinned, notes) : pinned;

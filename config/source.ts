@@ -10,6 +10,8 @@ import type { Secret } from "../lib/core/secret.ts";
 import { appError } from "../lib/core/app-error.ts";
 import { parseDocument } from "./load.ts";
 import { redactRawDocument } from "./redact.ts";
+import { isMeantForCorium, unwrapUserData } from "./user-data.ts";
+import { decodeUserText } from "../lib/core/text.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 import { redactUrl } from "../lib/core/redact-url.ts";
 
@@ -32,6 +34,15 @@ export interface SeedScanResult {
   readonly notes: readonly string[];
   /** Explains why each other removable device is not seed media. This is shown when no document is found. */
   readonly passed?: readonly string[];
+  readonly noCloud?: readonly NoCloudSeed[];
+}
+
+/** The files of a seed labeled CIDATA that may give the machine its name and addresses. */
+export interface NoCloudSeed {
+  readonly device: string;
+  readonly userData?: Uint8Array | undefined;
+  readonly metaData?: Uint8Array | undefined;
+  readonly networkConfig?: Uint8Array | undefined;
 }
 
 export interface SeedFile {
@@ -63,7 +74,10 @@ export type DocumentSearchResult = { readonly notes: readonly string[] } &
          * query or password.
          */
         readonly origin: string;
+        /** The checksum of `text`. */
         readonly sha256: string;
+        /** Set if the source holds `text` inside gzip, base64 or MIME. */
+        readonly isWrapped?: true;
         /** True if corium.config.sha256 pins the document, so that no other source may override it. */
         readonly pinned: boolean;
         /** The secrets found next to the document, by name, for the secret files that it references. */
@@ -80,12 +94,23 @@ export interface DocumentOrigin {
   readonly isOurs: boolean;
 }
 
-/** The files of a NoCloud seed that only cloud-init would use, and that Corium ignores. */
-export const IGNORED_NOCLOUD_FILES: readonly string[] = ["network-config", "vendor-data"];
-
-export function formatIgnoredSeedFileNote(name: string, origin: string): string {
-  const instead = name === "network-config" ? "; set addresses with ip= on the kernel command line" : "";
-  return `${origin} is ignored because Corium does not run cloud-init${instead}`;
+/** Returns a note for each NoCloud file among `names` that is not read. `locate` describes where such a file is. */
+export function listIgnoredSeedFileNotes(
+  names: readonly string[],
+  isCidata: boolean,
+  locate: (name: string) => string,
+): readonly string[] {
+  const wrongLabel = "it is read only from a seed labeled CIDATA";
+  const reasons = {
+    ...(!isCidata && {
+      "meta-data": `${wrongLabel}; set the host name with node.name in the document`,
+      "network-config": `${wrongLabel}; set addresses with links in the document`,
+    }),
+    "vendor-data": "Corium does not run cloud-init",
+  };
+  return Object.entries(reasons)
+    .filter(([name]) => names.includes(name))
+    .map(([name, reason]) => `${locate(name)} is ignored because ${reason}`);
 }
 
 /**
@@ -98,10 +123,26 @@ export function evaluateDocumentSource(
   notes: string[],
 ): DocumentSearchResult {
   if (bytes === null) return { kind: "none", notes };
+  const plain = unwrapUserData(bytes);
+  if (!plain.ok) {
+    const { code, message, hint } = plain.error;
+    if (code === "no-configuration" && !source.isOurs) return skipSource(source, message, notes);
+    return documentSearchFailure(source, appError("document", message, hint === undefined ? {} : { hint }), notes);
+  }
+  const found = evaluatePlainSource(source, plain.value, notes);
+  return found.kind === "found" && plain.value !== bytes ? { ...found, isWrapped: true } : found;
+}
+
+function evaluatePlainSource(source: DocumentOrigin, bytes: Uint8Array, notes: string[]): DocumentSearchResult {
+  const mustBeValid = source.isOurs || isMeantForCorium(decodeUserText(bytes));
   const text = decodeUtf8Strictly(bytes);
   if (text === undefined) {
-    if (!source.isOurs) return skipSource(source, "the content is not text", notes);
-    return documentSearchFailure(source, appError("not-utf8", "the content is not UTF-8 text"), notes);
+    if (!mustBeValid) return skipSource(source, "the content is not text", notes);
+    return documentSearchFailure(
+      source,
+      appError("not-utf8", "the content is not UTF-8 text", { hint: "save the file as UTF-8" }),
+      notes,
+    );
   }
   if (text.trim() === "") return skipSource(source, "the content is empty", notes);
   const { findings } = parseDocument(text, { nowMs: 0 });
@@ -113,8 +154,13 @@ export function evaluateDocumentSource(
     const hint = noConfiguration.hint === undefined ? {} : { hint: noConfiguration.hint };
     return documentSearchFailure(source, appError("no-configuration", noConfiguration.message, hint), notes);
   }
-  const isScript = !source.isOurs && !/^corium:/m.test(text) && findings.some(({ code }) => code === "not-yaml");
-  if (isScript) return skipSource(source, "the content is not YAML", notes);
+  const syntaxError = findings.find(({ code }) => code === "not-yaml");
+  if (syntaxError !== undefined && !mustBeValid)
+    return skipSource(
+      source,
+      `the content is not YAML (line ${syntaxError.line ?? 1}) and has no corium: block`,
+      notes,
+    );
   return { kind: "found", text, origin: source.origin, sha256: sha256Of(bytes), pinned: false, notes };
 }
 

@@ -4,15 +4,15 @@ import type { RenderedFile } from "../lib/core/rendered.ts";
 /** These hostnames are defaults that an image or installer gives every machine, so they identify none. */
 const genericHostnames = new Set(["", "localhost", "localhost.localdomain", "debian", "corium", "(none)"]);
 
+export const isGenericHostname = (name: string): boolean => genericHostnames.has(name.trim().toLowerCase());
+
 /**
  * Chooses the node's hostname. A generic one is never kept, because two nodes with the same name replace each other in
  * a cluster.
  */
 export function chooseHostname(document: Document, current: string, machineId: string): string {
   if (document.node.name !== undefined) return document.node.name;
-  const name = current.trim().toLowerCase();
-  if (!genericHostnames.has(name)) return name;
-  return `corium-${machineId.slice(0, 8)}`;
+  return isGenericHostname(current) ? `corium-${machineId.slice(0, 8)}` : current.trim().toLowerCase();
 }
 
 /** Maps the hostname to 127.0.1.1, as Debian does, so that it resolves without DNS or an address. */

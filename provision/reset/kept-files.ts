@@ -9,7 +9,7 @@ import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { NETWORK_FILE_NAME_PATTERN } from "../../luks/system/parse.ts";
-import { NETWORKD_FILE_PREFIX } from "../../render/network.ts";
+import { isUplinkFileName } from "../seed/render.ts";
 import { listDirectory } from "./remove-files.ts";
 
 /** File contents in base64, by their path on the state partition. */
@@ -29,9 +29,9 @@ export const keptFilesArchivePath = (root: string): string => `${root}/reset-kep
 function findKeptFileMode(path: string): number | undefined {
   if (path === DATABASE) return 0o600;
   if (path === MACHINE_ID) return 0o444;
+  const name = path.slice(NETWORK_DIRECTORY.length + 1);
   const isLinkFile =
-    path.startsWith(`${NETWORK_DIRECTORY}/${NETWORKD_FILE_PREFIX}`) &&
-    NETWORK_FILE_NAME_PATTERN.test(path.slice(NETWORK_DIRECTORY.length + 1));
+    path.startsWith(`${NETWORK_DIRECTORY}/`) && isUplinkFileName(name) && NETWORK_FILE_NAME_PATTERN.test(name);
   return isLinkFile ? 0o644 : undefined;
 }
 

@@ -12,7 +12,8 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { StepContext, StepState } from "../../lib/core/step.ts";
-import { NETWORKD_FILE_PREFIX, NETWORKD_DIRECTORY } from "../../render/network.ts";
+import { NETWORKD_DIRECTORY } from "../../render/network.ts";
+import { isUplinkFileName } from "../seed/render.ts";
 import type { ResetStepDependencies } from "./model.ts";
 import { overlayNameOfNetdevPath } from "../../wireguard/render.ts";
 import { findBlockingMounts } from "./unmount.ts";
@@ -100,9 +101,7 @@ async function listFilesToRemoveOnReset(
   if (!links.ok) return links;
   // The link files are kept so that the machine stays reachable and can be claimed again. A clone drops them, because
   // they are the original's.
-  const linkFiles = links.value
-    .filter((name) => name.startsWith(NETWORKD_FILE_PREFIX))
-    .map((name) => `${NETWORKD_DIRECTORY}/${name}`);
+  const linkFiles = links.value.filter(isUplinkFileName).map((name) => `${NETWORKD_DIRECTORY}/${name}`);
   const kept = isClone ? [] : ["/etc/machine-id", ...linkFiles].map((path) => persistentCopyPath(path, paths));
   const etc = await listAllExcept(host, paths.keptEtc, kept);
   if (!etc.ok) return etc;

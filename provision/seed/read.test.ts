@@ -72,11 +72,18 @@ describe("reading seed media", () => {
     );
   });
 
-  test("reports that a network-config beside the user-data is not used", async () => {
-    const files = { ...disc.files, "network-config": "version: 2", "meta-data": "" };
-    const { notes } = await createMachine({ "/dev/sdb1": unrelatedDrive, "/dev/sr1": { ...disc, files } }).look();
-    expect(notes.filter((note) => note.includes("/dev/sr1"))).toEqual([
-      "network-config on /dev/sr1 (CIDATA) is ignored because Corium does not run cloud-init; set addresses with ip= on the kernel command line",
+  test("reads the settings of a NoCloud seed even without user-data, and reports the files that it ignores", async () => {
+    const fixture = createMachine({
+      "/dev/sdb1": { ...usbDrive, files: { ...usbDrive.files, "network-config": "a", "vendor-data": "" } },
+      "/dev/sr1": { ...disc, files: { NETWORK_CONFIG: "b", "meta-data": "c", "vendor-data": "d" } },
+    });
+    const [networkConfig, metaData] = ["b", "c"].map((text) => new TextEncoder().encode(text));
+    expect(await fixture.read()).toMatchObject({
+      value: { noCloud: [{ device: "/dev/sr1", networkConfig, metaData }] },
+    });
+    expect((await fixture.look()).notes.filter((note) => note.includes(") is ignored"))).toEqual([
+      "network-config on /dev/sdb1 (CORIUM) is ignored because it is read only from a seed labeled CIDATA; set addresses with links in the document",
+      "vendor-data on /dev/sr1 (CIDATA) is ignored because Corium does not run cloud-init",
     ]);
   });
 

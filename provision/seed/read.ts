@@ -3,9 +3,9 @@
  * Each is mounted read-only at a private mount point and unmounted again. All access goes through external programs
  * with a timeout, so hung media block that program and never this process.
  */
-import type { SeedFile, SeedScanResult } from "../../config/source.ts";
+import type { NoCloudSeed, SeedFile, SeedScanResult } from "../../config/source.ts";
 import { formatMisnamedFileHint, type SkippedSeedMedia, describeWrongMediaLabel } from "../../config/search-hints.ts";
-import { IGNORED_NOCLOUD_FILES, formatIgnoredSeedFileNote } from "../../config/source.ts";
+import { listIgnoredSeedFileNotes } from "../../config/source.ts";
 import { readBlockDeviceTree } from "../../disks/read-inventory.ts";
 import { describeExecFailure } from "../../disks/probe.ts";
 import { parseBlkid, parseKeyValueLines } from "../../disks/parse.ts";
@@ -16,7 +16,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { formatTooLarge } from "../../lib/core/size.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { type SeedSecrets, readSeedSecrets } from "./read-secrets.ts";
-import type { SeedDevice, SeedLabel } from "./select.ts";
+import type { SeedDevice, SeedFileListing, SeedLabel } from "./select.ts";
 import {
   chooseSeedFile,
   findListingArgv,
@@ -145,6 +145,7 @@ async function readAll(host: Host, mountPoint: string, devices: readonly SeedDev
   const files: SeedFile[] = [];
   const notes: string[] = [];
   const passed: string[] = [];
+  const noCloud: NoCloudSeed[] = [];
   for (const device of devices) {
     const probed = await probe(host, device, notes);
     const label = parseSeedLabel(probed.label);
@@ -159,11 +160,11 @@ async function readAll(host: Host, mountPoint: string, devices: readonly SeedDev
     if (device.isOnBootMedium && probed.filesystem === "iso9660") continue;
     const origin = `${SEED_FILE_NAMES[label]} on ${device.path} (${label})`;
     const read = await withMountedSeed(host, mountPoint, { ...device, ...probed }, () =>
-      readSeedFile(host, mountPoint, device.path, label),
+      readSeedContent(host, mountPoint, device.path, label),
     );
     const names = read.ok ? read.value.names : [];
-    const unused = IGNORED_NOCLOUD_FILES.filter((name) => names.includes(name));
-    notes.push(...unused.map((name) => formatIgnoredSeedFileNote(name, `${name} on ${device.path} (${label})`)));
+    if (read.ok) notes.push(...read.value.notes);
+    if (read.ok && read.value.noCloud !== undefined) noCloud.push(read.value.noCloud);
     const content = read.ok ? ok(read.value.bytes) : read;
     if (content.ok && content.value === null)
       notes.push(
@@ -179,7 +180,7 @@ async function readAll(host: Host, mountPoint: string, devices: readonly SeedDev
       files.push({ origin, isOurs: label === "CORIUM", content: content as SeedFile["content"], ...secretsField });
     }
   }
-  return { files, notes, passed };
+  return { files, notes, passed, noCloud };
 }
 
 type ProbeResult = Pick<SeedDevice, "label" | "filesystem"> & Pick<SkippedSeedMedia, "bootSectorLabel">;
@@ -213,6 +214,9 @@ interface SeedContent {
   /** The names of all entries in the root directory. */
   readonly names: readonly string[];
   readonly beside?: SeedSecrets;
+  readonly noCloud?: NoCloudSeed;
+  /** One message for each NoCloud file that is not used. */
+  readonly notes: readonly string[];
 }
 
 async function withMountedSeed<T>(
@@ -248,7 +252,7 @@ async function withMountedSeed<T>(
   return content.ok && !unmounted.ok ? unmounted : content;
 }
 
-async function readSeedFile(
+async function readSeedContent(
   host: Host,
   mountPoint: string,
   path: string,
@@ -258,17 +262,46 @@ async function readSeedFile(
   if (listed.exitCode !== 0) return mediaError(path, "list", listed);
   const files = parseFindListing(listed.stdout);
   const names = files.map(({ name }) => name);
-  const file = chooseSeedFile(label, files);
-  if (file === undefined) return ok({ bytes: null, names });
+  const read = (name: string) => readSeedFile(host, mountPoint, path, chooseSeedFile(name, files));
+  const document = await read(SEED_FILE_NAMES[label]);
+  if (!document.ok) return document;
+  const locate = (name: string): string => `${name} on ${path} (${label})`;
+  // Proxmox always writes vendor-data, which is usually empty.
+  const nonEmpty = files.filter(({ sizeBytes }) => sizeBytes > 0).map(({ name }) => name);
+  const notes = [...listIgnoredSeedFileNotes(nonEmpty, label === "CIDATA", locate)];
+  const readOrNote = async (name: string): Promise<Uint8Array | undefined> => {
+    const bytes = await read(name);
+    if (!bytes.ok) notes.push(`${locate(name)} is ignored: ${bytes.error.message}`);
+    return bytes.ok ? bytes.value : undefined;
+  };
+  const settings = label === "CIDATA" && {
+    noCloud: {
+      device: path,
+      userData: document.value,
+      metaData: await readOrNote("meta-data"),
+      networkConfig: await readOrNote("network-config"),
+    },
+  };
+  if (document.value === undefined) return ok({ bytes: null, names, notes, ...settings });
+  const beside = await readSeedSecrets((argv) => run(host, argv), mountPoint, files);
+  if (beside.failed !== undefined) return mediaError(path, "read", beside.failed);
+  return ok({ bytes: document.value, names, notes, beside, ...settings });
+}
+
+async function readSeedFile(
+  host: Host,
+  mountPoint: string,
+  path: string,
+  file: SeedFileListing | undefined,
+): Promise<Result<Uint8Array | undefined, AppError>> {
+  if (file === undefined) return ok(undefined);
   if (file.type !== "f") return fail("seed", `${file.name} on ${path} is not a regular file`);
   if (file.sizeBytes > MAX_BYTES)
     return fail("seed", formatTooLarge(`${file.name} on ${path}`, file.sizeBytes, MAX_BYTES));
   // The file is read as base64, because a program's output is captured as text.
   const read = await run(host, ["base64", "--wrap=0", `${mountPoint}/${file.name}`]);
   if (read.exitCode !== 0) return mediaError(path, "read", read);
-  const beside = await readSeedSecrets((argv) => run(host, argv), mountPoint, files);
-  if (beside.failed !== undefined) return mediaError(path, "read", beside.failed);
-  return ok({ bytes: new Uint8Array(Buffer.from(read.stdout, "base64")), names, beside });
+  return ok(new Uint8Array(Buffer.from(read.stdout, "base64")));
 }
 
 /** Falls back to a lazy unmount, so that a hung filesystem is at least detached and gets no new requests. */

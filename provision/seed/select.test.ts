@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LsblkDevice } from "../../disks/model.ts";
 import { parseLsblk } from "../../disks/parse.ts";
-import { chooseSeedFile, parseFindListing, findSeedDevices, parseSeedLabel } from "./select.ts";
+import { chooseSeedFile, parseFindListing, findSeedDevices, parseSeedLabel, SEED_FILE_NAMES } from "./select.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -78,7 +78,7 @@ describe("choosing the seed file", () => {
     ["CORIUM", undefined, ["user-data", "config.yml", "xconfig.yaml", "config.yaml~"]],
     ["CIDATA", undefined, ["config.yaml", "user-data.txt", "vendor-data"]],
   ] as const)("on %s chooses %p from %p", (label, expected, names) => {
-    expect(chooseSeedFile(label, names.map(file))?.name).toBe(expected as string);
+    expect(chooseSeedFile(SEED_FILE_NAMES[label], names.map(file))?.name).toBe(expected as string);
   });
 
   test("parses a directory listing with arbitrary file names", () => {

@@ -80,17 +80,12 @@ export const parseFindListing = (stdout: string): readonly SeedFileListing[] =>
     return name === "" ? [] : [{ type, sizeBytes: Number(size), name }];
   });
 
-/**
- * The patterns are lenient because ISO 9660 without Rock Ridge or Joliet has neither lower case nor hyphens, and FAT
- * keeps whatever case it was given.
- */
-const FILE_NAME_PATTERNS: Readonly<Record<SeedLabel, RegExp>> = {
-  CORIUM: /^config\.yaml$/i,
-  CIDATA: /^user[-_]data$/i,
-};
-
 export const SEED_FILE_NAMES: Readonly<Record<SeedLabel, string>> = { CORIUM: "config.yaml", CIDATA: "user-data" };
 
-export const chooseSeedFile = (label: SeedLabel, files: readonly SeedFileListing[]): SeedFileListing | undefined =>
-  files.find(({ name }) => name === SEED_FILE_NAMES[label]) ??
-  files.find(({ name }) => FILE_NAME_PATTERNS[label].test(name));
+/**
+ * The match is lenient because ISO 9660 without Rock Ridge or Joliet has neither lower case nor hyphens, and FAT keeps
+ * whatever case it was given.
+ */
+export const chooseSeedFile = (wanted: string, files: readonly SeedFileListing[]): SeedFileListing | undefined =>
+  files.find(({ name }) => name === wanted) ??
+  files.find(({ name }) => name.toLowerCase().replaceAll("_", "-") === wanted);

@@ -42,10 +42,11 @@ test("records the links of an unclaimed node, and neither overlays nor keys", as
   const { host, poll } = await createNode();
   for (const name of ["50-corium-wg0.netdev", "50-corium-wg0.network", "corium-keys/wg0.key"])
     host.put(`${NETWORK}/${name}`, "private");
+  host.put(`${NETWORK}/60-corium-seed-eno2.network`, "seed");
   expect(await poll()).toEqual({
     hostname: "shop-1",
     machineId: "a".repeat(32),
-    networkFiles: { [LINK_FILE]: "first" },
+    networkFiles: { [LINK_FILE]: "first", "60-corium-seed-eno2.network": "seed" },
   });
 });
 

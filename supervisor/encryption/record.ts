@@ -16,7 +16,8 @@ import {
 } from "../../lib/pki/unlock-identity.ts";
 import type { UnlockApiSettings, UnlockRecord } from "../../luks/system/model.ts";
 import { NETWORK_FILE_NAME_PATTERN } from "../../luks/system/parse.ts";
-import { NETWORKD_DIRECTORY, NETWORKD_FILE_PREFIX } from "../../render/network.ts";
+import { isUplinkFileName } from "../../provision/seed/render.ts";
+import { NETWORKD_DIRECTORY } from "../../render/network.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
 import { readServerIdentity } from "../node/server-identity.ts";
 
@@ -50,8 +51,7 @@ export async function buildUnlockRecord(
 }
 
 /** The files of overlays have another prefix, and their keys are in a subdirectory. */
-const isLinkFileName = (name: string): boolean =>
-  name.startsWith(NETWORKD_FILE_PREFIX) && NETWORK_FILE_NAME_PATTERN.test(name);
+const isLinkFileName = (name: string): boolean => isUplinkFileName(name) && NETWORK_FILE_NAME_PATTERN.test(name);
 
 export async function readLinkFiles({ files }: Host): Promise<Result<UnlockRecordInput["linkFiles"], AppError>> {
   const names = await files.list(NETWORKD_DIRECTORY);

@@ -2,7 +2,7 @@
  * Defines the dependencies of first boot. The composition root provides the real implementations and tests provide
  * fakes.
  */
-import type { FoundDocument as FoundSource, DocumentSearchResult } from "../../config/source.ts";
+import type { FoundDocument as FoundSource, DocumentSearchContext, DocumentSearchResult } from "../../config/source.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { DisksInUseInventory, DiskInventory } from "../../lib/core/disk.ts";
 import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
@@ -31,6 +31,7 @@ export interface BootstrapServices {
   readonly openBucket: S3BucketOpener;
   readonly reporter: BootstrapReporter;
   readonly findDocument: () => Promise<DocumentSearchResult>;
+  readonly readSeeds?: DocumentSearchContext["readSeeds"];
   readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
   /**
    * Checks which disks are in use before each destructive step. Defaults to reading the full inventory, which gives the

@@ -3,7 +3,7 @@
  * disk, and installation when booted from live media. A dry run prints the plan, commands and files, resolves no
  * secrets and changes nothing.
  */
-import type { DocumentSearchResult } from "../../config/source.ts";
+import { type DocumentSearchResult, evaluateDocumentSource } from "../../config/source.ts";
 import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -14,7 +14,7 @@ import { readDisksInUse, readDiskInventory } from "../../disks/read-inventory.ts
 import { diskStepExecutors } from "../../disks/run-steps.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import { k0sStepExecutors } from "../../k0s/run-steps.ts";
-import { formatError } from "../../lib/core/app-error.ts";
+import { appError, formatError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
 import { withStoppableWaits } from "../../lib/wait/stoppable-host.ts";
@@ -27,7 +27,6 @@ import { wireguardExecutors } from "../../wireguard/run-steps.ts";
 import { runBootstrap } from "./bootstrap.ts";
 import { printBootstrapDryRun } from "./dry-run.ts";
 import { createBootstrapReporter } from "./reporter.ts";
-import { sha256Of } from "../../lib/core/sha256.ts";
 import { parseArguments } from "../../lib/core/arguments.ts";
 import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
@@ -67,6 +66,7 @@ export const bootstrapCommand: CliCommandHandler = async (argv, io) => {
     reporter,
     cmdline: await readCmdline(host),
     findDocument: find,
+    readSeeds,
     readInventory: () => readDiskInventory(host, boot),
     readDiskUse: () => readDisksInUse(host, boot),
     executors: (ports) => ({
@@ -146,10 +146,12 @@ async function readCmdline(host: Host): Promise<string> {
 }
 
 async function readDocumentFile(host: Host, path: string): Promise<DocumentSearchResult> {
-  const text = await host.files.readText(path, { maxBytes: 2_097_152 });
-  if (!text.ok) return { kind: "failed", error: text.error, retryable: false, notes: [] };
-  const sha256 = sha256Of(text.value);
-  return { kind: "found", text: text.value, origin: path, sha256, pinned: false, notes: [] };
+  const bytes = await host.files.read(path, { maxBytes: 2_097_152 });
+  if (!bytes.ok) return { kind: "failed", error: bytes.error, retryable: false, notes: [] };
+  const source = evaluateDocumentSource({ origin: path, isOurs: true }, bytes.value, []);
+  if (source.kind !== "none") return source;
+  const error = appError("no-configuration", `${path} has no Corium document`);
+  return { kind: "failed", error, retryable: false, notes: source.notes };
 }
 
 function reportError(io: CommandIo, text: string): number {

@@ -72,6 +72,7 @@ import { checkStagedBackupAvailable, createRestoreExecutors } from "../restore/d
 import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
 import type { OperationHandle } from "../../state/runner.ts";
 import { listDataDisks } from "../../provision/first-boot/disk-plan.ts";
+import { applySeedSettings } from "./seed-settings.ts";
 import { checkConfirmedDisks } from "./confirmed-disks.ts";
 import { readVolumeRestoreRecord } from "../../state/volume-restore.ts";
 import { checkCopiesSurviveFirstBoot } from "../volume-restore/first-boot.ts";
@@ -103,6 +104,9 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
     return { ok: true };
   }
   await completeInterruptedInstall(services);
+  // Once k0s is being installed, the node's name and address may be in certificates and in etcd.
+  const seeded = hasStartedK0sInstall(services) ? undefined : await applySeedSettings(services);
+  if (seeded?.ok === false) return bootstrapFailure(seeded.error);
   const linkCheck = (await isAwaitingDocumentAfterReset(services))
     ? await verifyKeptNetworkOrRevert(bootstrapNetworkDependencies(services))
     : undefined;
@@ -175,6 +179,11 @@ async function provision(
   if (!hasCopies.ok) return hasCopies;
   if (hasErrors(plan.findings))
     return { ok: false, error: planFindingsToError(plan.findings, hasNetworkSettings(document)) };
+  // The drift check and a later apply compare this file with the plain text that the node runs.
+  if (found.isWrapped === true && found.origin === services.paths.config) {
+    const rewritten = await host.files.write(found.origin, found.text, { mode: 0o600 });
+    if (!rewritten.ok) return rewritten;
+  }
   const storedAtMs = recordActiveDocument(services, found);
   const resolvedSecrets = inlineSecrets(secrets);
   const ports = createNodePorts(services, document, secrets, resolvedSecrets, k0sVersion);

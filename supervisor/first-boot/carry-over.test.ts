@@ -7,12 +7,14 @@ import { createInMemoryState } from "../../state/open.ts";
 import { overlayPrivateKeyPath, WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";
 import { createLiveStateCopier } from "./carry-over.ts";
 
-test("the installer copies overlay keys to a place that networkd can read", async () => {
+test("the installer copies overlay keys and a seed's settings to a place that networkd can read", async () => {
   const directory = mkdtempSync(`${tmpdir()}/carry-over-`);
   const [live, disk] = [`${directory}/live`, `${directory}/disk`];
   const inLive = (path: string): string => (path.startsWith("/etc/") ? `${live}${path}` : path);
   const real = createRealHost();
   const stat: typeof real.files.stat = (path) => real.files.stat(inLive(path));
+  const list: typeof real.files.list = (path) => real.files.list(inLive(path));
+  const seedFiles = ["/etc/systemd/network/60-corium-seed-eno2.network", "/state/seed-hostname"];
   // The bootstrap unit has UMask=0077.
   const exec: typeof real.exec = ({ argv }) =>
     real.exec({
@@ -21,8 +23,10 @@ test("the installer copies overlay keys to a place that networkd can read", asyn
   try {
     mkdirSync(inLive(WIREGUARD_KEY_DIRECTORY.path), { recursive: true });
     writeFileSync(inLive(overlayPrivateKeyPath("wg0")), "key\n");
+    mkdirSync(`${live}/state`);
+    for (const path of seedFiles) writeFileSync(`${live}${path}`, "seed");
     const copier = createLiveStateCopier({
-      host: { ...real, exec, files: { ...real.files, stat } },
+      host: { ...real, exec, files: { ...real.files, stat, list } },
       stateDir: live,
       snapshotTo: (path) => createInMemoryState().snapshotTo(path),
       documentText: "",
@@ -31,6 +35,7 @@ test("the installer copies overlay keys to a place that networkd can read", asyn
     const step = { installation: "i" } as Parameters<typeof copier.copy>[1];
     expect(await copier.copy(disk, step)).toEqual(ok(undefined));
     expect(readFileSync(`${disk}${overlayPrivateKeyPath("wg0")}`, "utf8")).toBe("key\n");
+    for (const path of seedFiles) expect(readFileSync(`${disk}${path}`, "utf8")).toBe("seed");
     expect(statSync(`${disk}/etc/systemd/network`).mode & 0o777).toBe(0o755);
   } finally {
     rmSync(directory, { recursive: true, force: true });

@@ -8,6 +8,8 @@ import type { Result } from "../../lib/core/result.ts";
 import type { InstallStateCopier } from "../../provision/install/run-steps.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
+import { seedHostnamePath } from "../../provision/seed/set-hostname.ts";
+import { listSeedLinkFiles } from "../../provision/seed/set-network.ts";
 import { openState } from "../../state/open.ts";
 import { listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
 import { NETWORKD_DIRECTORY } from "../../render/network.ts";
@@ -55,9 +57,7 @@ export function createLiveStateCopier({
     return ok(undefined);
   }
 
-  /** Copies the keys that were generated before the installation, because the peers' documents already name them. */
-  async function copyOverlayKeys(root: string): Promise<Result<void, AppError>> {
-    const { path } = WIREGUARD_KEY_DIRECTORY;
+  async function copyNetworkdPath(root: string, path: string): Promise<Result<void, AppError>> {
     const stat = await files.stat(path);
     if (!stat.ok || stat.value === null) return stat.ok ? ok(undefined) : stat;
     // Every boot copies the parent's mode to /etc. With this process's umask, networkd could not read its directory.
@@ -118,13 +118,19 @@ export function createLiveStateCopier({
         [nodePaths(stateDir).board, nodePaths(root).board],
         // After an unattended installation, cctl has not yet asked for the proof.
         [nodePaths(stateDir).mediaClaim, nodePaths(root).mediaClaim],
+        [seedHostnamePath(stateDir), seedHostnamePath(root)],
       ] as const;
       for (const [from, to] of trees) {
         const copied = await copyTree(from, to);
         if (!copied.ok) return copied;
       }
-      const keys = await copyOverlayKeys(root);
-      if (!keys.ok) return keys;
+      const seedFiles = await listSeedLinkFiles(host);
+      if (!seedFiles.ok) return seedFiles;
+      // The peers' documents already name the overlay keys that were generated before the installation.
+      for (const path of [WIREGUARD_KEY_DIRECTORY.path, ...seedFiles.value]) {
+        const copied = await copyNetworkdPath(root, path);
+        if (!copied.ok) return copied;
+      }
       const document = await files.write(`${root}/etc/corium/config.yaml`, documentText, { mode: 0o600 });
       if (!document.ok) return document;
       const database = await copyDatabase(root, step.installation);

@@ -27,7 +27,7 @@ import { renderNetworkdFiles } from "../../render/network.ts";
 import { writeUnlockRecord } from "../../luks/system/header.ts";
 import type { NewRecoveryKey } from "../../luks/system/volumes.ts";
 import { probeTpmForInstaller } from "../../luks/system/probe-tpm.ts";
-import { buildUnlockRecord } from "../encryption/record.ts";
+import { buildUnlockRecord, readLinkFiles } from "../encryption/record.ts";
 import { chooseInstallRecoveryKey } from "../encryption/recovery-key.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
 import { readImageK0sVersion } from "../../provision/machine/k0s-version.ts";
@@ -45,10 +45,13 @@ import {
 import type { OperationHandle } from "../../state/runner.ts";
 import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
 import { findInstallTargets, listSystemDisks } from "../../provision/first-boot/disk-plan.ts";
+import { applySeedSettings } from "./seed-settings.ts";
 import { checkConfirmedDisks } from "./confirmed-disks.ts";
 
 export async function installFromLive(services: BootstrapServices): Promise<BootstrapOutcome> {
   const { reporter } = services;
+  const seeded = await applySeedSettings(services);
+  if (!seeded.ok) return bootstrapFailure(seeded.error);
   const obtained = await findAndValidateDocument(services);
   if (!obtained.ok) return bootstrapFailure(obtained.error);
   if (obtained.value.document === undefined) {
@@ -171,11 +174,13 @@ async function writeFirstUnlockRecord(
   stateRoot: string,
   headerPath: string,
 ): Promise<Result<void, AppError>> {
+  const seedFiles = await readLinkFiles(host);
+  if (!seedFiles.ok) return seedFiles;
   const record = await buildUnlockRecord(host, {
     paths: nodePaths(stateRoot),
     document,
     operatorCA: state.claim.get()?.operatorCA,
-    linkFiles: renderNetworkdFiles(document),
+    linkFiles: [...renderNetworkdFiles(document), ...seedFiles.value],
   });
   return record.ok ? writeUnlockRecord(host, headerPath, record.value) : record;
 }

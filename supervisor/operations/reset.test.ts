@@ -125,12 +125,17 @@ describe("a reset", () => {
   });
 
   test.each([
-    [false, ["40-corium-eno1.network"]],
+    [false, ["40-corium-eno1.network", "60-corium-seed-eno2.network"]],
     [true, []],
   ])("keeps the link configuration unless the node is a clone (clone: %p, kept: %j)", async (isClone, names) => {
     const { run, host } = await setUpReset({}, isClone ? { isClone } : {});
     const directory = `${paths.keptEtc}/systemd/network`;
-    for (const name of ["40-corium-eno1.network", "50-corium-wg0.netdev", "corium-keys/wg0.key"])
+    for (const name of [
+      "40-corium-eno1.network",
+      "60-corium-seed-eno2.network",
+      "50-corium-wg0.netdev",
+      "corium-keys/wg0.key",
+    ])
       host.put(`${directory}/${name}`, "");
     host.put(`${paths.keptEtc}/systemd/resolved.conf.d/90-corium.conf`, "");
     expect([await run(), host.paths(paths.keptEtc)]).toEqual([0, names.map((name) => `${directory}/${name}`)]);
@@ -392,12 +397,21 @@ test("fails instead of deleting k0s's data if k0s is still running after it was 
 
 describe("a reset of an encrypted node", () => {
   test.each([
-    [false, ["corium.db", "etc/machine-id", "etc/systemd/network/40-corium-eno1.network"]],
+    [
+      false,
+      [
+        "corium.db",
+        "etc/machine-id",
+        "etc/systemd/network/40-corium-eno1.network",
+        "etc/systemd/network/60-corium-seed-eno2.network",
+      ],
+    ],
     [true, ["corium.db"]],
   ])("archives what it keeps, marks the header and stays unclaimable (clone: %p)", async (isClone, names) => {
     const { run, host, programs } = await setUpReset({ cryptsetup: () => "" }, isClone ? { isClone } : {});
     for (const name of ["machine-id", "systemd/network/40-corium-eno1.network", "systemd/network/50-corium-wg0.netdev"])
       host.put(`${paths.keptEtc}/${name}`, "content");
+    host.put(`${paths.keptEtc}/systemd/network/60-corium-seed-eno2.network`, "content");
     expect(await run()).toBe(0);
     expect(programs().at(-2)).toMatch(/^cryptsetup token import --token-id 31 .* \/dev\/vda7$/);
     expect(isRebooted(programs())).toBe(true);
