@@ -1,6 +1,6 @@
 /** The `validate`, `schema` and `explain` commands. They run anywhere and use the same code as the node. */
 import { open } from "node:fs/promises";
-import { type CliCommandHandler, type CommandIo, readBinaryStdin } from "../lib/core/command.ts";
+import type { CliCommandHandler, CommandIo } from "../lib/core/command.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { ParsedDocument } from "../config/load.ts";
 import { isClusterFile } from "../config/cluster/detect.ts";
@@ -11,6 +11,7 @@ import { formatFinding, escapeControlCharacters } from "../lib/core/finding.ts";
 import { checkDocumentOffline } from "./check-document.ts";
 import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } from "./offline-arguments.ts";
 import { unwrapUserData } from "../config/user-data.ts";
+import { readBinaryStdin } from "../lib/files/read-stdin.ts";
 import { decodeUserText, detectTextEncoding } from "../lib/core/text.ts";
 
 const VALIDATE_SPEC: OfflineCommandSpec = {

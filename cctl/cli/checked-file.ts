@@ -2,7 +2,7 @@
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { unwrapUserData } from "../../config/user-data.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { readBinaryStdin } from "../../lib/core/command.ts";
+import { readBinaryStdin } from "../../lib/files/read-stdin.ts";
 import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { decodeUserText } from "../../lib/core/text.ts";

@@ -23,10 +23,6 @@ export interface CommandIo {
   readonly program?: string;
 }
 
-/** Reads input that may be binary, such as a compressed document. */
-export const readBinaryStdin = async (io: CommandIo): Promise<Uint8Array> =>
-  (await io.readStdinBytes?.()) ?? new TextEncoder().encode(await io.readStdin());
-
 /** A command's entry point. It receives the arguments after the command name and returns the exit status. */
 export type CliCommandHandler = (argv: readonly string[], io: CommandIo) => Promise<number>;
 

@@ -8,7 +8,7 @@ import type { Result } from "../../lib/core/result.ts";
 import type { InstallStateCopier } from "../../provision/install/run-steps.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { seedHostnamePath } from "../../provision/seed/set-hostname.ts";
+import { seedHostnamePath } from "../../provision/first-boot/seed-hostname.ts";
 import { listSeedLinkFiles } from "../../provision/seed/set-network.ts";
 import { openState } from "../../state/open.ts";
 import { listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";

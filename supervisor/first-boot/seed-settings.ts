@@ -12,7 +12,7 @@ import { readNetwork } from "../../provision/network/read.ts";
 import { parseNetworkConfig } from "../../provision/seed/network-config.ts";
 import { parseSeedHostname } from "../../provision/seed/parse.ts";
 import { renderSeedLinkFiles } from "../../provision/seed/render.ts";
-import { setSeedHostname } from "../../provision/seed/set-hostname.ts";
+import { setSeedHostname } from "../../provision/first-boot/seed-hostname.ts";
 import { replaceSeedLinkFiles } from "../../provision/seed/set-network.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { bootstrapNetworkDependencies } from "./load-document.ts";
