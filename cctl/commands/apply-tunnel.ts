@@ -1,21 +1,38 @@
-/** The messages of `cctl apply --tunnel`. */
+/** What `--tunnel` adds to `cctl apply`. */
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { type AppError, appError } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
+import { followOperation } from "../client/follow.ts";
+import { isUnknownBodyField } from "../client/too-old.ts";
 import { escapeControlChars } from "../output/printable.ts";
 
 /** Replaces an older node's "unrecognized key" error for `tunnel` with `too-old`. Other errors stay as they are. */
 export function explainIfTunnelsUnsupported(error: AppError, { label, name }: NodeClient): AppError {
-  if (error.code !== "invalid-body" || !(error.details ?? []).some((line) => line.includes('"tunnel"'))) return error;
+  if (!isUnknownBodyField(error, "tunnel")) return error;
   return appError("too-old", `${label} runs an older release that cannot change its tunnels while in service`, {
     hint: `upgrade it first: cctl upgrade ${name} BUNDLE`,
   });
+}
+
+/** If a change removes the tunnel that cctl uses, TCP delivers the response only once the rollback has restored it. */
+export async function failIfRolledBack(
+  context: CctlContext,
+  client: NodeClient,
+  id: string,
+): Promise<Result<unknown, AppError>> {
+  const found = await client.get(`/v1/operations/${encodeURIComponent(id)}`, { isQuiet: true });
+  if (!found.ok || found.value.json.phase === "awaiting-confirmation") return ok(undefined);
+  return followOperation(context, client, id);
 }
 
 /** The key is missing if the document supplies it, or if the node's response was lost. */
 export const formatNewTunnelKeys = ({ tunnels = [] }: ApplyAnswer, node: string): string =>
   tunnels
     .filter(({ action }) => action === "add")
-    .map(({ name, publicKey = `see cctl status ${node}` }) => `public key of tunnel ${name}, for its peers: ${publicKey}`)
+    .map(
+      ({ name, publicKey = `see cctl status ${node}` }) => `public key of tunnel ${name}, for its peers: ${publicKey}`,
+    )
     .map((line) => `${escapeControlChars(line)}\n`)
     .join("");

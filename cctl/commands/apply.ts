@@ -22,7 +22,7 @@ import {
   type SecretsByName,
   collectSecretsNextToDocument,
 } from "../client/secrets.ts";
-import { explainIfTunnelsUnsupported, formatNewTunnelKeys } from "./apply-tunnel.ts";
+import { explainIfTunnelsUnsupported, failIfRolledBack, formatNewTunnelKeys } from "./apply-tunnel.ts";
 import { rollOutDocumentToControllers } from "../cluster/apply.ts";
 import { formatMissingInstallWarning } from "../output/first-boot.ts";
 import { formatOperationDetails } from "../output/lists.ts";
@@ -118,7 +118,11 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     Object.keys(secrets).length === 0 ? body : { ...body, secrets };
   const planWith = (secrets: SecretsByName) => client.value.post("/v1/config?dryRun=true", withSecrets(secrets));
   const firstPlan = await planWith(explicit.value);
-  if (!firstPlan.ok) return { ok: false, error: explainIfTunnelsUnsupported(explainIfSecretsUnsupported(firstPlan.error, label), client.value) };
+  if (!firstPlan.ok)
+    return {
+      ok: false,
+      error: explainIfTunnelsUnsupported(explainIfSecretsUnsupported(firstPlan.error, label), client.value),
+    };
   const { status, missingSecrets = [] } = firstPlan.value.json;
   const isDryRun = args.flags.has("dry-run");
   if (!isDryRun && status === "unchanged") {
@@ -197,6 +201,8 @@ async function finishApply(
   const confirmWithin = args.flags.get("confirm-within");
   const pending = pendingChangeFromOutcome(outcome, plan);
   if (pending !== undefined && confirmWithin !== undefined) {
+    const kept = plan.tunnels && (await failIfRolledBack(context, client, pending.id));
+    if (kept?.ok === false) return kept;
     if (context.output !== "text") printJsonOrYaml(context, pending.answer);
     else context.io.out(formatNewTunnelKeys(pending.answer, client.name));
     return promptToKeepChange(context, {
@@ -220,7 +226,9 @@ const quoteEtag = (etag: string | undefined): string | undefined =>
 
 /** Sends secrets without a document, for the document that the node already has. */
 async function applySecrets(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const other = ["if-match", "confirm-within", "controller", "own-patch", "tunnel"].find((flag) => args.flags.has(flag));
+  const other = ["if-match", "confirm-within", "controller", "own-patch", "tunnel"].find((flag) =>
+    args.flags.has(flag),
+  );
   if (other !== undefined) return fail("usage", `--${other} applies only to a document; also pass --file FILE`);
   const secrets = await readSecretFlags(context, args);
   if (!secrets.ok) return secrets;

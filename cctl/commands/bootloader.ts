@@ -7,6 +7,7 @@ import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/contex
 import { createNodeClient } from "../client/client.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printResponse } from "../client/print-response.ts";
+import { warnIfTunnelIsLost } from "../client/tunnel-warning.ts";
 import { describeBootloader, listUnlockCommands } from "../output/bootloader.ts";
 import { escapeControlChars } from "../output/printable.ts";
 
@@ -33,6 +34,7 @@ async function runBootloaderUpdateCommand(
   const first = response.value.json;
   if (first.state === "waiting") {
     context.io.err(formatLockWarning(first, name));
+    await warnIfTunnelIsLost(context, client.value, "bootloader-update");
     const agreed = await requireUserConfirmation(context, `Update the boot loader of ${label}`);
     if (!agreed.ok) return agreed;
     response = await client.value.post(PATH, { acceptPcrChange: true });

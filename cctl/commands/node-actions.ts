@@ -9,6 +9,7 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
 import { POWER_OFF_CAVEAT, requestPowerOff, waitUntilNodeIsSilent } from "../client/power-off.ts";
+import { warnIfTunnelIsLost } from "../client/tunnel-warning.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { K0S_UNITS } from "../../k0s/paths.ts";
 import { checkUnitRestartable } from "../client/units.ts";
@@ -35,7 +36,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
     summary: "Reboot a node",
     example: "cctl reboot node1",
     flags: [],
-    run: (context, args) => runAction(context, args, "/v1/lifecycle/reboot", "Reboot"),
+    run: reboot,
   },
   {
     words: ["shutdown"],
@@ -126,9 +127,17 @@ async function restart(context: CctlContext, args: ParsedArguments): Promise<Res
   return check.ok || check.error.hint === undefined ? result : err({ hint: check.error.hint, ...result.error });
 }
 
+async function reboot(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
+  if (!client.ok) return client;
+  await warnIfTunnelIsLost(context, client.value, "reboot");
+  return confirmAndRunAction(context, client.value, "/v1/lifecycle/reboot", "Reboot");
+}
+
 async function shutDown(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
+  await warnIfTunnelIsLost(context, client.value, "shutdown");
   const agreed = await requireUserConfirmation(context, `Shut down ${client.value.label}`);
   if (!agreed.ok) return agreed;
   const response = await requestPowerOff(client.value);

@@ -7,6 +7,7 @@ import { type AppError, appError, formatError } from "../../lib/core/app-error.t
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
+import { printTunnelLoss } from "../client/tunnel-warning.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { checkPhases } from "../engine/execute.ts";
 import { formatLabels } from "../engine/model.ts";
@@ -177,6 +178,7 @@ async function planAndUpgrade(
   });
   if (context.output === "text") context.io.out(text);
   else if (context.io.ask !== undefined && !context.hasYesFlag && !options.isDryRun) context.io.err(text);
+  if (!options.isStageOnly) for (const { client, status } of order) printTunnelLoss(context, "reboot", client, status);
   if (options.isDryRun) return ok(undefined);
   const verb = options.isStageOnly ? "Stage this release on" : CONFIRMATION_VERBS[options.way];
   const agreed = await requireUserConfirmation(context, `${verb} ${formatLabels(order)}`);

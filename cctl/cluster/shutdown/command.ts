@@ -12,6 +12,7 @@ import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import { MAX_CONCURRENT_NODES } from "../../client/many-nodes.ts";
 import { POWER_OFF_CAVEAT, requestPowerOff, waitUntilNodeIsSilent } from "../../client/power-off.ts";
 import { printJsonOrYaml } from "../../client/print-response.ts";
+import { describeTunnelLoss } from "../../client/tunnel-warning.ts";
 import { executePhases, firstFailureToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import { formatLabels } from "../../engine/model.ts";
@@ -46,12 +47,15 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
   if (!survey.ok) return survey;
   const { machines, plan } = survey.value;
   for (const line of formatShutdownPlan(file.value.clusterName, survey.value)) run.print(line);
-  for (const warning of plan.warnings) run.warn(warning);
+  const groups = listPowerOffGroups(plan);
+  const lostTunnels = groups
+    .flat()
+    .flatMap(({ client, status }) => describeTunnelLoss("shutdown", client, status) ?? []);
+  for (const warning of [...plan.warnings, ...lostTunnels]) run.warn(warning);
 
   const isDryRun = flags.has("dry-run");
   const result =
     isDryRun || plan.phases.length === 0 ? ok(undefined) : await confirmAndExecute(run, file.value, survey.value);
-  const groups = listPowerOffGroups(plan);
   const rows = machines.map((machine) => {
     const step = groups.findIndex((members) => members.some(({ name }) => name === machine.name)) + 1;
     return {
