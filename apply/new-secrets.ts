@@ -19,11 +19,7 @@ import { passwordFileForField, isOutboundPasswordField } from "../render/outboun
 import { readOutboundPassword } from "../provision/outbound/read.ts";
 import type { AppliedConfigBaseline } from "../state/model.ts";
 import { wireguardPrivateKeyFromBytes } from "../wireguard/key.ts";
-import {
-  overlayKeyPathsByField,
-  renderOverlayKeyFile,
-  overlayPrivateKeyPath,
-} from "../wireguard/render.ts";
+import { overlayKeyPathsByField, renderOverlayKeyFile, overlayPrivateKeyPath } from "../wireguard/render.ts";
 import { withStoredVrrpPassword } from "./vrrp-password.ts";
 import { isSameJson } from "../lib/core/canonical-json.ts";
 import { canHaveMultipleControllers } from "../diff/cluster-content.ts";
@@ -193,7 +189,10 @@ const skippedSecretWarning = ({ path, source }: SecretField, { message, hint }: 
  * Generates a new WireGuard private key. The key is not rendered from the document, so its file is written directly.
  */
 function generateOverlayKey({ random }: Host, overlay: string): SecretUpdate {
-  const file = renderOverlayKeyFile(overlayPrivateKeyPath(overlay), `${wireguardPrivateKeyFromBytes(random.bytes(32))}\n`);
+  const file = renderOverlayKeyFile(
+    overlayPrivateKeyPath(overlay),
+    `${wireguardPrivateKeyFromBytes(random.bytes(32))}\n`,
+  );
   return { usedIn: file.path, field: `wireguard[${overlay}].generateKey`, change: { new: "a new key" }, file };
 }
 

@@ -19,7 +19,10 @@ const DIFF_SPEC: OfflineCommandSpec = {
   example: "running.yaml changed.yaml",
   operands: "BASELINE PROPOSAL",
   summary: "Show how a running node would handle a changed document. Exit status: 0 unchanged, 5 accepted, 1 refused.",
-  options: [{ name: "own-patch", help: "Allow k0s.patch to override settings that Corium keeps fixed" }, { name: "tunnel", help: "Allow changes to tunnels that Kubernetes does not run over" }],
+  options: [
+    { name: "own-patch", help: "Allow k0s.patch to override settings that Corium keeps fixed" },
+    { name: "tunnel", help: "Allow changes to tunnels that Kubernetes does not run over" },
+  ],
   count: [2, 2],
 };
 
@@ -56,7 +59,11 @@ export const diffCommand: CliCommandHandler = async (argv, io) => {
   // the output does not have.
   const fingerprintKey = sha256Of(canonicalJson([baseline, proposal]));
   const tunnels = flags.has("tunnel") ? listTunnelChanges(baseline, proposal) : [];
-  const diff = diffDocuments(baseline, proposal, { fingerprintKey, tunnels, acknowledgesPatch: flags.has("own-patch") });
+  const diff = diffDocuments(baseline, proposal, {
+    fingerprintKey,
+    tunnels,
+    acknowledgesPatch: flags.has("own-patch"),
+  });
   io.out(output === "text" ? formatDocumentDiff(diff) : formatAsJsonOrYaml(documentDiffToJson(diff), output));
   return EXIT_CODES[diff.result];
 };

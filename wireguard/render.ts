@@ -109,9 +109,7 @@ export function fillOverlayKeyPlaceholder(
 export function renderWireguard(document: Pick<Document, "role" | "wireguard">): readonly RenderedFile[] {
   return document.wireguard.flatMap((spec) => [
     ...listOverlayKeyFiles(spec).flatMap(({ path, field }): RenderedFile[] =>
-      field === undefined
-        ? []
-        : [renderOverlayKeyFile(path, `<secret:${field}>\n`)],
+      field === undefined ? [] : [renderOverlayKeyFile(path, `<secret:${field}>\n`)],
     ),
     ...renderOverlayInterface(spec, document.role),
   ]);

@@ -18,7 +18,13 @@ import {
   findPeerByKey,
 } from "./peer-changes.ts";
 import { listRecreatedInterfaces, NETWORKD_UNIT, recreateInterfaces, runOverlayCommand } from "./recreate.ts";
-import { overlayNetdevPath, WIREGUARD_KEY_DIRECTORY, overlayNameOfNetdevPath, overlayNameOfKeyPath, overlayPrivateKeyPath } from "./render.ts";
+import {
+  overlayNetdevPath,
+  WIREGUARD_KEY_DIRECTORY,
+  overlayNameOfNetdevPath,
+  overlayNameOfKeyPath,
+  overlayPrivateKeyPath,
+} from "./render.ts";
 import { readNetworkctlLink } from "./run-steps.ts";
 
 const RELOAD = ["systemctl", "reload", NETWORKD_UNIT];

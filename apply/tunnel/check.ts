@@ -48,7 +48,10 @@ export async function checkTunnelChanges(
     const spec = findWireguardInterface(input.proposal, name);
     if (spec === undefined) continue;
     if (await isNameTaken(host, name, network.value))
-      return refuse(`wireguard[${name}].name: a network interface with this name already exists`, "choose another name");
+      return refuse(
+        `wireguard[${name}].name: a network interface with this name already exists`,
+        "choose another name",
+      );
     const captured = findRouted(spec) ?? findOverlappedNetwork(spec, input.proposal, network.value);
     if (captured !== undefined) {
       const hint = "choose an address and allowedIPs that the site and its cluster do not use";

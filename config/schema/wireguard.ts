@@ -2,7 +2,15 @@ import * as z from "zod";
 import { clearCidrHostBits, parseCidr, parseIp } from "../ip.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { isDnsName, isSafeInterfaceName } from "../names.ts";
-import { CIDR_CONSTRAINTS, secretSourceSchema, checkedStringSchema, integerRangeSchema, boundedListSchema, createUnorderedListNormalizer, MAX_DOCUMENT_LIST_ENTRIES } from "./fields.ts";
+import {
+  CIDR_CONSTRAINTS,
+  secretSourceSchema,
+  checkedStringSchema,
+  integerRangeSchema,
+  boundedListSchema,
+  createUnorderedListNormalizer,
+  MAX_DOCUMENT_LIST_ENTRIES,
+} from "./fields.ts";
 import { findSourceRangeProblem, normalizeSourceRange } from "./host.ts";
 import { destinationSchema } from "./links.ts";
 
@@ -184,6 +192,7 @@ export const wireguardSchema = z
   .default([])
   .meta({
     entry: "immutable",
-    description: "WireGuard interfaces. On a running node, `cctl apply --tunnel` adds, removes or changes one that Kubernetes does not run over.",
+    description:
+      "WireGuard interfaces. On a running node, `cctl apply --tunnel` adds, removes or changes one that Kubernetes does not run over.",
     examples: [[{ name: "wg0", address: "10.9.0.1/24", listenPort: 51820, generateKey: true, peers: [PEER_EXAMPLE] }]],
   });

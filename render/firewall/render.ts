@@ -112,7 +112,9 @@ function renderHubChains({ wireguard }: Document): readonly string[] {
       "type filter hook prerouting priority mangle; policy accept",
       "# A site pings the hub to check the tunnel's MTU.",
       ...ownAddresses.map((ip) =>
-        ip.includes(":") ? `ip6 daddr ${ip} icmpv6 type echo-request accept` : `ip daddr ${ip} icmp type echo-request accept`,
+        ip.includes(":")
+          ? `ip6 daddr ${ip} icmpv6 type echo-request accept`
+          : `ip daddr ${ip} icmp type echo-request accept`,
       ),
       ...passOnlyOperators("iifname"),
     ]),

@@ -10,7 +10,7 @@ import type { ApplyTestNode } from "../support/apply-test-node.ts";
  */
 export async function applyAndConfirm(
   service: ApplyTestNode,
-  change: Pick<ApplyRequest, "text" | "move" | "isRollingStep" | "rotate">,
+  change: Pick<ApplyRequest, "text" | "move" | "isRollingStep" | "rotate" | "mayChangeTunnels">,
 ): Promise<boolean> {
   const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => undefined) };
   const request = {

@@ -5,6 +5,7 @@ import { addFakeTpmPrograms } from "../../../test/support/fake-cryptsetup/system
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { fakeK0s, k0sError } from "../../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
+import { formatSiteDocument, HUB_PEER, TUNNEL } from "../../../test/support/tunnel-node.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
 import { parseResetIntent } from "../../../provision/reset/intent.ts";
@@ -67,6 +68,19 @@ describe("POST /v1/lifecycle/reset", () => {
     expect(wiping.json["erased"]).toContainEqual(expect.stringMatching(/^data disk .*serial A.*with disk media$/));
     expect(changes()).toEqual([]);
     expect(state.operations.list()).toEqual([]);
+  });
+
+  test("the plan names the tunnel that the request arrived through, and no other", async () => {
+    const { api, state } = await createNode();
+    for (const [range, isThrough] of [
+      ["192.0.2.1/32", true],
+      ["192.0.2.2/32", false],
+    ] as const) {
+      const wireguard = [{ ...TUNNEL, peers: [{ ...HUB_PEER, allowedIPs: [range] }] }];
+      recordBaseline(state, formatSiteDocument({ wireguard }), { hostname: "node1" });
+      const { json } = await api.call("POST", `${route}?dryRun=true`, { json: { destroyCluster: true } });
+      expect(JSON.stringify(json["erased"]).includes("tunnel hub0, WHICH YOU ARE CONNECTED THROUGH")).toBe(isThrough);
+    }
   });
 
   test("refuses the only controller without destroyCluster, and changes nothing", async () => {
