@@ -5,6 +5,7 @@
 import { maskKubernetesSecrets } from "../diff/files.ts";
 import { parseIp } from "../config/ip.ts";
 import { isDnsName } from "../config/names.ts";
+import { findFixedNodeAddress } from "../config/node-addresses.ts";
 import { chooseAddressesToRecord } from "../k0s/addresses.ts";
 import type { CliCommandHandler } from "../lib/core/command.ts";
 import { formatFinding } from "../lib/core/finding.ts";
@@ -57,7 +58,11 @@ export const renderCommand: CliCommandHandler = async (argv, io) => {
     document,
     hostname,
     machineId,
-    addresses: chooseAddressesToRecord(document, address),
+    addresses: chooseAddressesToRecord(
+      document,
+      address ?? findFixedNodeAddress(document, 4),
+      findFixedNodeAddress(document, 6),
+    ),
   });
   // Problems in the document itself were already printed with their position. The remaining ones come from missing
   // facts about the node.

@@ -264,3 +264,33 @@ test("allows the move if workers connect by DNS name, and the plan says to updat
   expect(JSON.stringify(planned)).toContain(`k8s.example.net must point to ${NEW_NODE_ADDRESS}`);
   expect(one.naming(NEW_NODE_ADDRESS)).toEqual([]);
 });
+
+describe("node.addresses", () => {
+  const textWith = (entry: string): string => `${SINGLE}\nnode: {name: n1, addresses: [${entry}]}\n${BOTH}`;
+
+  test("can be added without a restart if it matches the node's address", async () => {
+    const plain = { text: textWith("192.0.2.0/24"), move: undefined, confirmWithinMs: undefined };
+    expect(await createMovableNode(SINGLE, BOTH).move("", plain)).toMatchObject({ answer: { restarted: [] } });
+  });
+
+  test("needs a move if it selects another address", async () => {
+    const [one, text] = [createMovableNode(SINGLE, BOTH), textWith(NEW_NODE_ADDRESS)];
+    expect(errorOf(await one.move("", { text, move: undefined }))).toMatch(/known-address.*cctl cluster move/);
+    await one.tell(await one.move("", { text }));
+    expect([one.recorded()?.apiAddress, one.node.address]).toEqual([NEW_NODE_ADDRESS, NEW_NODE_ADDRESS]);
+  });
+
+  test("refuses a move to an address that it excludes, or that the node lacks", async () => {
+    const { move } = createMovableNode(SINGLE, BOTH);
+    const excluded = { text: textWith(OLD_NODE_ADDRESS), move: { address: NEW_NODE_ADDRESS } };
+    expect(errorOf(await move("", excluded))).toContain(`node.addresses excludes ${NEW_NODE_ADDRESS}`);
+    expect(errorOf(await move("", { text: textWith("10.7.0.0/24") }))).toContain("no address in 10.7.0.0/24");
+  });
+});
+
+test("a move gives the kubelet its IPv6 address after a worker has learned of dual stack", async () => {
+  const links = `links: [{match: eno1, addresses: [${OLD_NODE_ADDRESS}/24, "fd00::10/64"], gateway: 192.0.2.1}]`;
+  const one = createMovableNode(`${WORKER}\nk0s: {patch: {spec: {network: {dualStack: {enabled: true}}}}}`, links);
+  await one.tell(await one.move(links));
+  expect(one.fake.text(one.unitPath)).toContain(`--node-ip=${OLD_NODE_ADDRESS},fd00::10`);
+});

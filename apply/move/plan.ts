@@ -1,6 +1,7 @@
 /** Pure planning of an address change: chooses the new address and runs the checks that need no queries. */
 import type { Document } from "../../config/document.ts";
 import { parseIp, getIpFamily, isSameIpAddress } from "../../config/ip.ts";
+import { isAllowedNodeAddress } from "../../config/node-addresses.ts";
 import type { FieldChange } from "../../api/wire.ts";
 import { getVirtualIp, isDualStack, overlayNodeAddress } from "../../k0s/addresses.ts";
 import { valueAt } from "../../k0s/merge.ts";
@@ -10,6 +11,7 @@ import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import {
   deriveNodeAddresses,
+  findRequestedAddress,
   findVrrpLink,
   ipRangesOverlap,
   selectNodeAddresses,
@@ -20,6 +22,7 @@ import {
   type NetworkState,
   listUplinks,
 } from "../../provision/machine/facts.ts";
+import { lintRequestedAddresses } from "../../provision/machine/lint-node-address.ts";
 import { predictNetworkState } from "../../provision/network/predict.ts";
 import { findAddressChosenByK0s } from "../../provision/network/lint.ts";
 import { isSameJson } from "../../lib/core/canonical-json.ts";
@@ -74,13 +77,22 @@ export function planAddressMove(input: AddressMoveInput): Result<AddressMove | u
   const refusal = checkDocumentAllowsMove(running, recorded);
   if (refusal !== undefined) return refusal;
   const predicted = predictNetworkState(proposal, withoutStaticAddresses(running, network));
+  const [unmatched] = lintRequestedAddresses(proposal, predicted);
+  if (unmatched !== undefined) return refuseMove(unmatched.message, unmatched.hint ?? "");
+  if (input.address !== undefined && !isAllowedNodeAddress(proposal, input.address))
+    return refuseMove(
+      `node.addresses excludes ${input.address}`,
+      "change node.addresses, and pass the document with --file",
+    );
   const vip = running.role === "worker" ? undefined : getVirtualIp(running.ha);
   const candidates = listUplinks(proposal, predicted)
     .flatMap((link) => listGlobalAddresses(link))
+    .filter(({ address }) => isAllowedNodeAddress(proposal, address))
     .filter(({ address }) => vip === undefined || !isSameIpAddress(address, vip));
   const wanted =
     input.address ??
     findAddress(candidates, linkAddressOf(recorded))?.address ??
+    findRequestedAddress(proposal, predicted, 4) ??
     linkAddressOf(selectNodeAddresses(proposal, predicted)) ??
     findAddressChosenByK0s(predicted);
   const target = findAddress(candidates, wanted);
@@ -151,6 +163,12 @@ function checkDocumentAllowsMove(document: Document, recorded: RecordedNodeIps):
     return refuseMove(
       `the node's cluster address is its overlay address ${overlay}, which cannot be moved`,
       "to change the node's links, use `cctl apply --confirm-within`",
+    );
+  }
+  if (document.node.addresses !== undefined && linkAddressOf(recorded) !== recorded.nodeIp) {
+    return refuseMove(
+      `this controller uses ${recorded.nodeIp} for Kubernetes and ${recorded.unicastSourceIp} for VRRP, and a move changes only one address`,
+      "reset the controller and join it again",
     );
   }
   const patched = ["spec.api.address", "spec.storage.etcd.peerAddress"].find(

@@ -3,6 +3,7 @@ import type { ApplyAnswer } from "../../api/wire.ts";
 import { getMachineEndpoint } from "../../config/cluster/model.ts";
 import type { Document } from "../../config/document.ts";
 import { isSameIpAddress, parseIp } from "../../config/ip.ts";
+import { isAllowedNodeAddress } from "../../config/node-addresses.ts";
 import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
@@ -24,6 +25,11 @@ import {
 const assignsAddress = ({ links = [] }: Document, host: string): boolean =>
   parseIp(host) !== undefined &&
   links.some(({ addresses }) => addresses.some((cidr) => isSameIpAddress(cidr.split("/")[0] ?? cidr, host)));
+
+/** With `node.addresses`, Kubernetes can move to another network while cctl reaches the machine where it did before. */
+const keepsAddress = ({ document, current }: PlannedMachine, host: string): boolean =>
+  !isAllowedNodeAddress(document, host) &&
+  (assignsAddress(document, host) || current === undefined || !assignsAddress(current.document, host));
 
 const hasLostAddress = ({ status }: PlannedMachine): boolean =>
   status.health.checks.some(({ name, ok: isOk }) => name === "address" && !isOk);
@@ -87,7 +93,7 @@ function withPlannedMove(
   request: ApplyRequest,
 ): PlannedMachine {
   const { to = "", stopped = false } = answer.move ?? {};
-  if (isOldAddress(move.place, answer)) {
+  if (isOldAddress(move.place, answer) && !keepsAddress(one, move.place.host)) {
     const message = `its links give it the address ${to}, but its address in the file is still ${move.place.host}`;
     return { ...one, problems: [planProblem("cannot-move", message, `change its address to ${to}`)] };
   }

@@ -16,7 +16,7 @@ import { validateLinksConfig } from "./links.ts";
 import { validateLuksConfig } from "./luks.ts";
 import { validateManifests } from "./manifests.ts";
 import { validateMountPoints } from "./mounts.ts";
-import { checkNodeLabels, checkNodeTaints } from "./node.ts";
+import { checkNodeAddresses, checkNodeLabels, checkNodeTaints } from "./node.ts";
 import { checkUnimplementedFields } from "./not-implemented.ts";
 import { validateProxyConfig, validateRegistriesConfig, validateUpsConfig } from "./outbound.ts";
 import { validateRaidConfig } from "./raid.ts";
@@ -53,6 +53,7 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   checkTrustedCertificates,
   checkNodeLabels,
   checkNodeTaints,
+  checkNodeAddresses,
   checkHostSettings,
   validateAddonsConfig,
   validateHelmRepositories,

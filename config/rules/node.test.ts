@@ -42,3 +42,28 @@ describe("node", () =>
       "missing node.taints[0].effect",
     ],
   ]));
+
+const withAddresses = (list: string, more = ""): string => `role: single\nnode: {addresses: [${list}]}\n${more}\n`;
+
+describe("node.addresses", () =>
+  testRuleCases([
+    ["accepts addresses and subnets", withAddresses("192.0.2.11, 10.2.0.0/24")],
+    ["refuses an interface name", withAddresses("eno2"), "value node.addresses[0]"],
+    ["refuses a range of all addresses", withAddresses("0.0.0.0/0"), "value node.addresses[0]"],
+    ["refuses an address with a prefix length", withAddresses("192.0.2.11/24"), "value node.addresses[0]"],
+    ["refuses a list without IPv4", withAddresses("'fd00::/64'"), "value node.addresses"],
+    ["warns about IPv6 without dual stack", withAddresses("192.0.2.11, 'fd00::/64'"), "no-effect node.addresses[1]"],
+    [
+      "refuses an overlay that also provides the address",
+      withAddresses(
+        "192.0.2.11",
+        "wireguard: [{name: wg0, address: 10.9.0.1/24, generateKey: true, nodeAddress: true}]",
+      ),
+      "conflict node.addresses",
+    ],
+    [
+      "warns about a patch that overrides it",
+      withAddresses("192.0.2.11", "k0s: {patch: {spec: {api: {address: 192.0.2.12}}}}"),
+      "overruled node.addresses",
+    ],
+  ]));

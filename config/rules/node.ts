@@ -1,6 +1,9 @@
+import { getIpFamily } from "../ip.ts";
+import { addressMessages } from "../messages/addresses.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { isForbiddenNodeLabel, isKubernetesQualifiedName } from "../names.ts";
+import { getValueAtPath } from "../path.ts";
 import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
 /** Matches values that are strings in YAML 1.2, but booleans, dates or numbers in YAML 1.1, which cloud-init uses. */
@@ -30,4 +33,19 @@ export function checkNodeTaints(context: ValidationRuleContext): void {
       context.report(["node", "taints", index], crossFieldValidationMessages.duplicateTaint(key, effect));
     seen.add(id);
   }
+}
+
+export function checkNodeAddresses(context: ValidationRuleContext): void {
+  const { role, node, wireguard = [], k0s } = context.draft;
+  const path = ["node", "addresses"];
+  const entries = definedEntriesWithIndex(node?.addresses);
+  if (entries.length === 0 || !context.isValidAt(path)) return;
+  const readPatch = (setting: string): unknown => getValueAtPath(k0s?.patch, setting.split("."));
+  if (wireguard.some((overlay) => overlay?.nodeAddress === true)) context.report(path, addressMessages.withOverlay());
+  const ipv6 = entries.filter(([, entry]) => getIpFamily(entry) === 6);
+  if (ipv6.length === entries.length) context.report(path, addressMessages.noIpv4());
+  else if (readPatch("spec.network.dualStack.enabled") !== true)
+    for (const [index] of ipv6) context.report([...path, index], addressMessages.noDualStack());
+  for (const setting of role === "worker" ? [] : ["spec.api.address", "spec.storage.etcd.peerAddress"])
+    if (readPatch(setting) !== undefined) context.report(path, addressMessages.overruled(setting));
 }

@@ -1,4 +1,6 @@
 import * as z from "zod";
+import { clearCidrHostBits, isAssignableAddress, isLinkLocal, parseCidr, parseIp } from "../ip.ts";
+import { addressMessages } from "../messages/addresses.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { workloadStorageMessages } from "../messages/workload-storage.ts";
 import { isKubernetesLabelValue, isKubernetesQualifiedName } from "../names.ts";
@@ -9,7 +11,7 @@ import {
   dnsLabelSchema,
   MAX_DOCUMENT_LIST_ENTRIES,
 } from "./fields.ts";
-import { kubeletSchema } from "./host.ts";
+import { kubeletSchema, normalizeSourceRange } from "./host.ts";
 import { kernelArgsSchema, kernelModulesSchema } from "./kernel.ts";
 import { sysctlsSchema } from "./sysctls.ts";
 
@@ -26,6 +28,14 @@ const volumeGroupName = checkedStringSchema((value) =>
   /^(?!-|\.\.?$)[\w+.-]{1,127}$/.test(value) ? undefined : workloadStorageMessages.volumeGroupName(value),
 );
 
+const addressOrSubnet = checkedStringSchema((value) => {
+  const cidr = parseCidr(value);
+  const ip = cidr?.ip ?? parseIp(value);
+  if (ip === undefined || !isAssignableAddress(ip) || isLinkLocal(ip)) return addressMessages.invalid(value);
+  if (cidr?.hasHostBits !== true) return undefined;
+  return addressMessages.hostBits(value.split("/")[0] ?? value, clearCidrHostBits(value));
+});
+
 export const nodeBlockSchema = z
   .strictObject({
     name: dnsLabelSchema.optional().meta({
@@ -35,6 +45,17 @@ export const nodeBlockSchema = z
       rule: "a lowercase DNS label of up to 63 characters",
       examples: ["harbour-1"],
     }),
+    addresses: boundedListSchema(MAX_DOCUMENT_LIST_ENTRIES, addressOrSubnet)
+      .optional()
+      .meta({
+        valueless: "told",
+        class: "host",
+        normal: (list: readonly string[] = []) => (list.length === 0 ? undefined : list.map(normalizeSourceRange)),
+        description:
+          "Addresses or subnets from which the node takes its address for the kubelet, the Kubernetes API and etcd. In each IP family, the first entry that matches one of the machine's addresses is used. Default: the address on the interface of the default route or of the virtual IP.",
+        rule: "needs an IPv4 entry; not allowed if an overlay has nodeAddress; on a running node, a list that excludes its address needs a move",
+        examples: [["198.51.100.0/24"], ["198.51.100.11", "2001:db8:1::/64"]],
+      }),
     labels: z
       .record(z.string(), labelValue)
       .default({})
@@ -88,6 +109,6 @@ export const nodeBlockSchema = z
       }),
   })
   .meta({
-    description: "The node's name, labels and taints, and its kernel and kubelet settings.",
+    description: "The node's name, address, labels and taints, and its kernel and kubelet settings.",
     examples: [{ name: "harbour-1", labels: { "example.com/site": "north" } }],
   });

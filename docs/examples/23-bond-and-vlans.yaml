@@ -3,6 +3,8 @@
 role: single
 cluster:
   kubeletDirectory: /var/lib/kubelet
+node:
+  addresses: [192.0.2.0/24] # Kubernetes uses the address in this subnet.
 links:
   - name: bond0
     bond: { members: [eno1, eno2], mode: 802.3ad, lacpRate: fast, transmitHashPolicy: layer3+4 }

@@ -22,6 +22,7 @@ import { getIpFamily, isSameIpAddress } from "../../config/ip.ts";
 import { findDefaultRoute, listGlobalAddresses, listUplinks } from "../machine/facts.ts";
 import { splitEndpoint } from "../../wireguard/endpoints.ts";
 import { WIREGUARD_DEFAULT_MTU } from "../../wireguard/peers.ts";
+import { lintRequestedAddresses } from "../machine/lint-node-address.ts";
 
 /** The results of probing the network, before planning, for conflicts with the cluster that the document describes. */
 export interface NetworkConflictProbeResults {
@@ -63,6 +64,7 @@ export function lintBootstrap(input: BootstrapLintInput): readonly Finding[] {
     ...lintOverlayAllowedIps(document, facts, input.probes),
     ...lintOverlayMtu(document, facts),
     ...lintOverlayNames(document, facts),
+    ...lintRequestedAddresses(document, facts),
     ...lintHa(input),
     ...lintLease(document, facts),
   ];

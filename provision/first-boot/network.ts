@@ -12,6 +12,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { findOwnAddressOnLink } from "../machine/addresses.ts";
+import { lintRequestedAddresses } from "../machine/lint-node-address.ts";
 import { findStaleConfigArtifacts } from "./earlier/remove.ts";
 import { findDefaultRoute, listGlobalAddresses, isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
 import { readNetwork } from "../network/read.ts";
@@ -82,6 +83,8 @@ export async function applyFirstBootNetwork(ports: FirstBootNetworkDependencies,
   const applied =
     links.length === 0 ? await replaceLinkFiles(ports, []) : await applyDocumentLinks(ports, document, links);
   if (!applied.ok) return applied;
+  // The lease of a second interface may come late. If it never does, the plan refuses the document.
+  await waitForNetworkConditions(host, () => findMissingNodeAddresses(host, document), ports.report);
   const files = [...renderDnsFiles(document), ...renderNtpFiles(document)];
   const unwanted = [RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE].filter(
     (path) => !files.some((file) => file.path === path),
@@ -113,6 +116,12 @@ async function applyDocumentLinks(
   const unmarked = verdict.ok ? await host.files.remove(unverifiedLinksMarkerPath(ports.paths)) : verdict;
   if (!unmarked.ok) return unmarked;
   return verdict.ok ? verdict.value : verdict;
+}
+
+async function findMissingNodeAddresses(host: Host, document: Document): Promise<readonly string[]> {
+  if (document.node.addresses === undefined) return [];
+  const network = await readNetwork(host);
+  return (network.ok ? lintRequestedAddresses(document, network.value) : [network.error]).map(({ message }) => message);
 }
 
 async function findInterfaceProblems(host: Host, document: Document): Promise<readonly string[]> {

@@ -2,23 +2,38 @@
 import { Address4, Address6 } from "ip-address";
 import type { Document } from "../../config/document.ts";
 import { isMacAddress } from "../../config/names.ts";
+import { listNodeAddressRanges } from "../../config/node-addresses.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { NetworkLink, LinkAddress, NetworkState } from "./facts.ts";
-import { chooseAddressesToRecord, isDualStack } from "../../k0s/addresses.ts";
-import { findDefaultRoute, listGlobalAddresses, listUplinks } from "./facts.ts";
-import { getIpFamily, isSameIpAddress } from "../../config/ip.ts";
+import { chooseAddressesToRecord, getVirtualIp, isDualStack } from "../../k0s/addresses.ts";
+import { findDefaultRoute, isPhysicalNic, listGlobalAddresses, listUplinks } from "./facts.ts";
+import { getIpFamily, isInAnyRange, isSameIpAddress } from "../../config/ip.ts";
 
 /**
- * Chooses the addresses to record for the node. An overlay's address has priority. With HA it is the VRRP interface's
- * own address, and with several NICs the default route's; otherwise k0s chooses. A dual-stack cluster always uses the
- * default route's address, plus the other family's address on the same link. With static addresses in `links` it is
- * also the default route's, or the first static address if there is no such route. The virtual IP is never chosen,
- * because it moves between nodes.
+ * Chooses the addresses to record for the node. An overlay's address or `node.addresses` has priority. With HA it is the
+ * VRRP interface's own address, and with several NICs the default route's; otherwise k0s chooses. A dual-stack cluster
+ * always uses the default route's address, plus the other family's address on the same link. With static addresses in
+ * `links` it is also the default route's, or the first static address if there is no such route. The virtual IP is never
+ * chosen, because it moves between nodes.
  */
 export function selectNodeAddresses(document: Document, facts: NetworkState): RecordedNodeIps {
   const vip = document.ha.virtualIP?.split("/")[0];
   const nodeAddress = document.ha.enabled ? vrrpAddress(document, facts, vip) : multiHomedAddress(document, facts, vip);
-  return deriveNodeAddresses(document, facts, nodeAddress);
+  const recorded = deriveNodeAddresses(document, facts, findRequestedAddress(document, facts, 4) ?? nodeAddress);
+  // VRRP stays on the link of the virtual IP, whichever network Kubernetes uses.
+  if (recorded.unicastSourceIp === undefined || nodeAddress === undefined) return recorded;
+  return { ...recorded, unicastSourceIp: nodeAddress };
+}
+
+/** Returns the machine's address that `node.addresses` selects in an IP family. A static address wins over a lease. */
+export function findRequestedAddress(document: Document, facts: NetworkState, family: 4 | 6): string | undefined {
+  const own = listUplinks(document, facts)
+    .flatMap((link) => listGlobalAddresses(link, family))
+    .toSorted((a, b) => Number(a.isDynamic) - Number(b.isDynamic));
+  return listNodeAddressRanges(document, family).flatMap((range) => {
+    const matching = own.filter(({ address }) => isInAnyRange([range], address));
+    return pickStableAddress(matching, getVirtualIp(document.ha))?.address ?? [];
+  })[0];
 }
 
 /** Returns the addresses to record for a node with the given main address. */
@@ -28,6 +43,8 @@ export function deriveNodeAddresses(
   nodeAddress: string | undefined,
 ): RecordedNodeIps {
   if (!isDualStack(document) || nodeAddress === undefined) return chooseAddressesToRecord(document, nodeAddress);
+  if (listNodeAddressRanges(document, 6).length > 0)
+    return chooseAddressesToRecord(document, nodeAddress, findRequestedAddress(document, facts, 6));
   const link = facts.links.find(({ addresses }) =>
     addresses.some(({ address }) => isSameIpAddress(address, nodeAddress)),
   );
@@ -83,7 +100,11 @@ function multiHomedAddress(document: Document, facts: NetworkState, vip: string 
     .find((address) =>
       nics.some((link) => listGlobalAddresses(link).some((own) => isSameIpAddress(own.address, address))),
     );
-  if (fixed === undefined && nics.length < (isDualStack(document) ? 1 : 2)) return undefined;
+  // k0s takes the first interface with an IPv4 address, and a tunnel may be created before a bond or VLAN.
+  const mayChooseTunnel =
+    document.wireguard.length > 0 &&
+    nics.some((link) => !isPhysicalNic(link) && listGlobalAddresses(link, 4).length > 0);
+  if (fixed === undefined && nics.length < (isDualStack(document) || mayChooseTunnel ? 1 : 2)) return undefined;
   const route = findDefaultRoute(facts.routes);
   const link = nics.find((candidate) => candidate.name === route?.device);
   return link === undefined ? fixed : pickStableAddress(listGlobalAddresses(link, route?.family), vip)?.address;

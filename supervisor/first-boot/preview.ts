@@ -165,7 +165,7 @@ function lintGivenSecret(
 /** A new bond or VLAN gets its DHCP lease only at the first boot, so its subnet and its route cannot be checked yet. */
 function allowForUnknownLease({ links = [] }: Document, finding: Finding): Finding {
   const isLeaseUnknown = links.some(({ match, dhcp4, dhcp6 }) => match === undefined && (dhcp4 || dhcp6));
-  if (!isLeaseUnknown || !["vip-off-subnet", "no-link"].includes(finding.code)) return finding;
+  if (!isLeaseUnknown || !["vip-off-subnet", "no-link", "no-node-address"].includes(finding.code)) return finding;
   return {
     ...finding,
     severity: "warning",

@@ -303,6 +303,7 @@ export function generateValidDocument(draw: DrawRandomInt): GeneratedDocument {
   };
   const overlays = tree["wireguard"] as PlainMap[] | undefined;
   if (overlays !== undefined && chance(generator)) overlays.push(overlay(generator, true));
+  else if (tree["node"] !== undefined) (tree["node"] as PlainMap)["addresses"] = ["192.0.2.0/24"];
   const handover = (tree["network"] as PlainMap | undefined)?.["handover"];
   if (handover !== undefined) {
     const stack = { name: "cni", files: [{ name: "cni.yaml", content: MANIFESTS[0] }] };

@@ -8,6 +8,7 @@ import { peerControllersFilePath } from "../../k0s/cluster/known-controllers.ts"
 import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
 import { type AddressChangeFixture, prepareAddressChange } from "../support/moving-node.ts";
 import { type ClusterSite, createClusterSite } from "./cluster-site.ts";
+import { treatOperatorAsRemote } from "./remote-operator.ts";
 
 setDefaultTimeout(180_000);
 
@@ -61,14 +62,6 @@ async function refuse(flags = ""): Promise<string> {
   return all;
 }
 
-/** A node refuses to have a firewall change confirmed from a loopback address, which is all that this test has. */
-function treatOperatorAsRemote(name: string): void {
-  const { apply } = site.node(name).services;
-  const resume = apply.resume.bind(apply);
-  apply.resume = (id, options) =>
-    resume(id, { ...options, ...(options.decidedBy && { decidedBy: { ...options.decidedBy, isLocal: false } }) });
-}
-
 /** Gives the machine a network and a recorded address, and has a reboot end its `moved` state. */
 function makeMovable(name: string, address: string): AddressChangeFixture {
   const { machine, k0s, state } = site.node(name);
@@ -105,7 +98,7 @@ describe("a machine that gets a new static address", () => {
     site.write(names, head, fields);
     await expectSuccess(site.apply());
     site.log.length = 0;
-    for (const name of names) treatOperatorAsRemote(name);
+    for (const name of names) treatOperatorAsRemote(site.node(name));
     const fixture = makeMovable(moving, addressOf(moving));
     site.write(names, head, { ...fields, [moving]: linksFor(NEW) });
     return fixture;
@@ -145,6 +138,15 @@ describe("a machine that gets a new static address", () => {
     expect([recorded("w1"), site.log.splice(0)]).toEqual([NEW, ["change w1"]]);
     await expectSuccess(site.followHint(await refuse()));
     expect(site.log).toEqual(["reboot w1"]);
+  });
+
+  test("moves to the address that node.addresses selects, and keeps the other one", async () => {
+    await create(["c1", "w1"], "w1", "");
+    const links = [{ match: "eno1", addresses: [`${addressOf("w1")}/24`, `${NEW}/24`], gateway: "10.0.0.1" }];
+    const document = { links, dns: { servers: ["10.0.0.1"] }, node: { addresses: [NEW] } };
+    site.write(["c1", "w1"], "", { c1: linksFor(addressOf("c1")), w1: { document } });
+    await expectSuccess(site.followHint(await refuse()));
+    expect(recorded("w1")).toBe(NEW);
   });
 
   test("confirms a move that an interrupted run left unconfirmed", async () => {
