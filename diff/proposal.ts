@@ -34,7 +34,7 @@ export function parseProposedDocument<Text>(
  * be absent from the proposal. If such a field belongs to a list entry, the whole entry is compared instead, because
  * another entry may legitimately omit the key.
  */
-function isUnchangedField(path: string, proposal: Document, running: Document): boolean {
+export function isUnchangedField(path: string, proposal: Document, running: Document): boolean {
   const [found] = valuesAt(proposal, path, "here");
   const earlier = valuesAt(running, path, "anywhere");
   if (found !== undefined) return earlier.some((value) => isSameJson(value, found));
@@ -44,11 +44,13 @@ function isUnchangedField(path: string, proposal: Document, running: Document): 
 }
 
 /**
- * Returns the values at a path such as `a.b[0].c`. With "anywhere", every entry of each list is searched, because list
- * entries are identified by name and not by position.
+ * Returns the values at a path such as `a.b[0]["c.d"]`. With "anywhere", every entry of each list is searched, because
+ * list entries are identified by name and not by position.
  */
 function valuesAt(document: Document, path: string, where: "here" | "anywhere"): readonly unknown[] {
-  const parts = path.match(/[^.[\]]+/g) ?? [];
+  const parts = [...path.matchAll(/\[("(?:[^"\\]|\\.)*")\]|[^.[\]]+/g)].map(([part, quoted]) =>
+    quoted === undefined ? part : String(JSON.parse(quoted)),
+  );
   return parts.reduce<readonly unknown[]>(
     (found, part) =>
       found.flatMap((value) => {

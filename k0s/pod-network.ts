@@ -3,6 +3,7 @@ import type { Document } from "../config/document.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { isDualStack } from "./addresses.ts";
 import { k0sUnitNameOf } from "./argv.ts";
+import { valueAt } from "./merge.ts";
 import { k0sUnitFilePath } from "./paths.ts";
 
 export const POD_MTU_DROP_IN_NAME = "60-corium-pod-mtu.conf";
@@ -23,8 +24,12 @@ export function findNodeOverlayMtu({ wireguard }: Document): number | undefined 
 export const computeKubeRouterPodMtu = (document: Document, overlayMtu: number): number =>
   isDualStack(document) ? Math.max(overlayMtu - TUNNEL_BYTES.ipv6, MIN_IPV6_MTU) : overlayMtu - TUNNEL_BYTES.ipv4;
 
-export const runsKubeRouter = ({ role, network }: Document): boolean =>
-  role !== undefined && role !== "controller" && network.cni === "kuberouter";
+/** Returns true if this is the cluster's CNI. The worker of a cluster file may have it only in `k0s.patch`. */
+export const usesCni = ({ k0s, network }: Document, cni: Document["network"]["cni"]): boolean =>
+  (valueAt(k0s.patch, ["spec", "network", "provider"]) ?? network.cni) === cni;
+
+export const runsKubeRouter = (document: Document): boolean =>
+  document.role !== undefined && document.role !== "controller" && usesCni(document, "kuberouter");
 
 /**
  * Renders a drop-in that corrects an MTU which kube-router has detected. k0s installs the CNI configuration only on a

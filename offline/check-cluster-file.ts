@@ -4,5 +4,6 @@ import { checkDocumentOffline } from "./check-document.ts";
 
 export const checkClusterFileOffline = (
   text: string | Uint8Array,
-  options: { readonly file: string; readonly nowMs: number },
-): ParsedClusterFile => parseClusterFile(text, options, (document) => checkDocumentOffline(document, options));
+  options: { readonly file: string; readonly nowMs: number; readonly defersErrors?: boolean },
+): ParsedClusterFile =>
+  parseClusterFile(text, options, (document, nowMs) => checkDocumentOffline(document, { ...options, nowMs }));

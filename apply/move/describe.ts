@@ -3,6 +3,7 @@ import type { ApplyAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { getVirtualIp, overlayNodeAddress } from "../../k0s/addresses.ts";
 import { type AddressMove, controllerEndpointOf } from "./plan.ts";
+import { usesCni } from "../../k0s/pod-network.ts";
 
 export function describeAddressMove(document: Document, move: AddressMove): readonly string[] {
   const { to, isLeased, addresses } = move;
@@ -22,10 +23,7 @@ export function describeAddressMove(document: Document, move: AddressMove): read
     ...(move.needsReboot !== true
       ? []
       : ["running pods, including the CNI's, keep using the old node address until the node reboots"]),
-    ...(document.role === "controller" ||
-    document.role === "single" ||
-    isOnOverlay ||
-    document.network.cni !== "kuberouter"
+    ...(document.role === "controller" || document.role === "single" || isOnOverlay || !usesCni(document, "kuberouter")
       ? []
       : ["kube-router on the other nodes takes up to five minutes to route to this node's pods again"]),
   ];

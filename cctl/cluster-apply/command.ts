@@ -20,6 +20,7 @@ import type { NetbootServer } from "../netboot/model.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { hasOtherRecordedMac } from "../store/cluster-select.ts";
 import { type ApplyOptions, applyClusterFile } from "./apply-file.ts";
+import { reportDeferredErrors } from "./deferred-errors.ts";
 import { isNamedIn } from "./model.ts";
 import { REQUEST_FLAGS, readApplyRequest } from "./flags.ts";
 import { BACKUP_KEY_FLAG } from "../cli/backup-key.ts";
@@ -60,7 +61,7 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
     });
   const waitMs = parseDuration(flags.get("timeout") ?? (flags.has("netboot") ? "30m" : "1m"));
   if (waitMs === undefined) return fail("usage", "invalid --timeout: expected a duration such as 90s, 10m or 1h");
-  const cluster = await readClusterFile(context, file.value);
+  const cluster = await readClusterFile(context, file.value, "any nodes");
   if (!cluster.ok) return cluster;
   const request = readApplyRequest(args, cluster.value);
   if (!request.ok) return request;
@@ -74,6 +75,9 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (!found.ok) return found;
 
   const { record, machines } = found.value;
+  const isAnyMachineKnown = machines.some(({ pin }) => pin !== undefined);
+  const reported = reportDeferredErrors(context, cluster.value, isAnyMachineKnown);
+  if (!reported.ok) return reported;
   const installedMacs = new Set(
     machines.flatMap(({ machine, pin }) => {
       // The record speaks of other hardware if the machine has a new MAC address.

@@ -3,6 +3,7 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { getValueAtPath } from "../../config/path.ts";
 import { parseDuration } from "../../config/duration.ts";
+import { usesCni } from "../../k0s/pod-network.ts";
 
 /** Without these, the machine does not do its part in the cluster, no matter since when they have failed. */
 const MEMBERSHIP_CHECKS = /^(?:k0s|node|address|cluster|virtual address|stood down|overlay .*)$/;
@@ -36,7 +37,7 @@ export function evaluateMachineHealth(status: NodeAnswer, { before, document, sk
   const earlier = before === undefined ? new Map<string, string>() : listFailedChecks(before);
   const isTolerated = (name: string): boolean => {
     // With a CNI of the operator's own, no node is Ready until that has been installed, perhaps with this kubeconfig.
-    if (name === "node" && document.network.cni === "custom") return true;
+    if (name === "node" && usesCni(document, "custom")) return true;
     if (SITE_CHECKS.test(name) || skip.has(name.replace("etcd member ", "").toLowerCase())) return true;
     return earlier.has(name) && !MEMBERSHIP_CHECKS.test(name);
   };

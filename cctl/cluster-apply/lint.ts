@@ -4,6 +4,7 @@ import { getMachineEndpoint } from "../../config/cluster/model.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { checkAllControllersListed } from "../cluster/controllers.ts";
 import { type ClusterMember, type Known, type NodeSnapshot, runsControlPlane } from "../engine/model.ts";
+import { lintDeferredErrors } from "./deferred-errors.ts";
 import {
   type ApplyRequest,
   type ClusterSnapshot,
@@ -64,6 +65,7 @@ export const lintCluster = (snapshot: ClusterSnapshot): readonly Finding[] => {
   const skipProblems = lintSkippedControllers(snapshot);
   return [
     ...(skipProblems.length > 0 ? skipProblems : lintSharedChange(snapshot)),
+    ...lintDeferredErrors(snapshot.machines),
     ...lintNewControllers(snapshot),
     ...lintOtherDeadControllers(snapshot),
     ...lintLastController(snapshot),

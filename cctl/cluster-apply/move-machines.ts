@@ -11,6 +11,7 @@ import { forEachNode } from "../engine/for-each-node.ts";
 import type { Run } from "../engine/run.ts";
 import type { MachinePhase, MovePhase, MovingMachine, PlannedMachine } from "./model.ts";
 import { interruptsController } from "./plan-move.ts";
+import { usesCni } from "../../k0s/pod-network.ts";
 
 /** The previous controller may have come back only a moment ago. */
 const QUORUM_RETRY = { retryForMs: 2 * 60_000 };
@@ -95,5 +96,5 @@ async function isBackAfterReboot({ client, document }: PlannedMachine): Promise<
   if (!config.ok || config.value.json.reasons.some(({ code }) => code === "moved")) return false;
   const status = await client.get("/v1/node", { isQuiet: true });
   const kubernetes = status.ok ? status.value.json.kubernetes : undefined;
-  return kubernetes?.active === true && (kubernetes.nodeReady === true || document.network.cni === "custom");
+  return kubernetes?.active === true && (kubernetes.nodeReady === true || usesCni(document, "custom"));
 }

@@ -10,6 +10,7 @@ import { withNodeListReadOnce } from "../store/store.ts";
 import { longestAddonTimeoutMs, listUnfinishedAddons, type HealthEvaluation, evaluateMachineHealth } from "./health.ts";
 import type { ClusterPlan, PlannedMachine } from "./model.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
+import { usesCni } from "../../k0s/pod-network.ts";
 
 /** After a change, images may have to be pulled before a node is Ready or an add-on is installed. */
 const SETTLE_TIMEOUT_MS = 10 * 60_000;
@@ -22,7 +23,7 @@ export async function verifyMachines(session: ApplySession, plan: ClusterPlan): 
   const documents = plan.machines.map(({ document }) => document);
   // Without a worker, or before the operator has installed a CNI, waiting for an add-on's pods would be in vain.
   const canRunPods =
-    documents.some(({ role }) => role !== "controller") && documents.every(({ network }) => network.cni !== "custom");
+    documents.some(({ role }) => role !== "controller") && documents.every((one) => !usesCni(one, "custom"));
   const evaluate = ({ label, document }: PlannedMachine, status: NodeAnswer): HealthEvaluation => {
     const before = initialStatuses.get(label);
     const { problems, warnings } = evaluateMachineHealth(status, { before, document, skip: request.skip });

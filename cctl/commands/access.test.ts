@@ -237,7 +237,7 @@ images: [{name: web, sha256: ${sha256}, url: "https://s.example.com/web.tar"}, {
     const result = await cctl("worker-config n1");
     expect([result.status, result.err]).toEqual([0, NO_INSTALL]);
     expect(parse(result.out)).toMatchObject({
-      k0s: { patch: { spec: { network: { dualStack: { enabled: true } } } } },
+      k0s: { patch: { spec: { network: { dualStack: { enabled: true, IPv6podCIDR: "fd00:2::/108" } } } } },
     });
   });
 

@@ -7,7 +7,8 @@ import {
   secretFilePath,
   secretNameFromPath,
 } from "../../config/secret-files.ts";
-import { isDualStack } from "../../k0s/addresses.ts";
+import { isSingleAddress } from "../../config/node-addresses.ts";
+import { selectWorkerPatch } from "../../config/worker-patch.ts";
 import { listVolumesMountPoints } from "../../k0s/volumes/model.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
 
@@ -26,12 +27,16 @@ export function buildWorkerDocument(controller: Document, settings: WorkerSettin
   const ranges = (["podCIDR", "serviceCIDR", "cni"] as const).filter((key) => network[key] !== defaults?.[key]);
   const hasLabels = Object.keys(labels).length > 0;
   const images = (controller.images ?? []).filter(({ url }) => url !== undefined);
+  const patch = selectWorkerPatch(controller.k0s.patch);
+  // Only subnets can hold for another machine.
+  const addresses = controller.node.addresses?.some(isSingleAddress) === true ? undefined : controller.node.addresses;
+  const node = { name, addresses, labels: hasLabels ? labels : undefined };
   // The YAML writer omits undefined values.
   return {
     role: "worker",
     cluster: { name: cluster.name, endpoint: cluster.endpoint, kubeletDirectory: cluster.kubeletDirectory },
     network: ranges.length === 0 ? undefined : Object.fromEntries(ranges.map((key) => [key, network[key]])),
-    node: name === undefined && !hasLabels ? undefined : { name, labels: hasLabels ? labels : undefined },
+    node: Object.values(node).every((value) => value === undefined) ? undefined : node,
     install: installDisk === undefined ? generalizeInstall(controller) : { disk: installDisk },
     volumes: controller.volumes && { path: controller.volumes.path },
     dns,
@@ -44,7 +49,7 @@ export function buildWorkerDocument(controller: Document, settings: WorkerSettin
     }),
     images: images.length === 0 ? undefined : images,
     join,
-    k0s: isDualStack(controller) ? { patch: { spec: { network: { dualStack: { enabled: true } } } } } : undefined,
+    k0s: patch === undefined ? undefined : { patch },
   };
 }
 

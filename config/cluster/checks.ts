@@ -11,7 +11,7 @@ import { K0S_DEFAULT_VRRP_ROUTER_ID } from "../schema/service.ts";
 import type { DocumentProblem } from "../yaml.ts";
 import { hasAutoUnicastPeers } from "./generate.ts";
 import { countMeshAddresses, findMeshInterface } from "./mesh.ts";
-import { getMachineEndpoint, isControllerMachine, listLinkAddresses } from "./model.ts";
+import { findVirtualIp, getMachineEndpoint, isControllerMachine, listLinkAddresses } from "./model.ts";
 import type { ClusterMachine, ClusterMesh, MachineEntry } from "./model.ts";
 import { getTree, getTreeItems, getTreeValue, type Tree } from "./tree.ts";
 
@@ -70,8 +70,8 @@ function checkMachine(machine: MachineEntry): readonly DocumentProblem[] {
 }
 
 /**
- * Reports a static address that several machines get from one place in the file. Machines may still repeat an address
- * in their own documents, because each may use it on a separate network.
+ * Reports a static address that several machines get from one place in the file. findAddressConflicts covers the
+ * addresses that are written twice.
  */
 function checkLinkAddresses(machines: readonly MachineEntry[]): readonly DocumentProblem[] {
   const uses = machines.flatMap((machine) =>
@@ -104,12 +104,6 @@ function checkRoles(machines: readonly MachineEntry[]): readonly DocumentProblem
       : []),
   ];
 }
-
-const findVirtualIp = (machines: readonly MachineEntry[]): string | undefined =>
-  machines
-    .map(({ fields }) => getTreeValue(fields, "ha", "virtualIP"))
-    .find((value) => typeof value === "string")
-    ?.split("/")[0];
 
 function checkVirtualIp(machines: readonly MachineEntry[]): readonly DocumentProblem[] {
   const virtualIp = parseIp(findVirtualIp(machines) ?? "");
@@ -280,8 +274,8 @@ export function checkSharedSettings(machines: readonly ClusterMachine[]): readon
 }
 
 /**
- * A worker needs the pod and service ranges for its proxy exceptions, to choose its address family, and to check its
- * networks for overlaps. A range that is set for the worker is only a warning, because a running node cannot change it.
+ * A worker needs the pod and service ranges in `network` to check its own networks for overlaps. A range that is set
+ * for the worker is only a warning, because a running node cannot change it.
  */
 export function checkWorkerRanges(machines: readonly ClusterMachine[]): readonly DocumentProblem[] {
   const controller = machines.find(isControllerMachine);

@@ -51,3 +51,10 @@ test("a machine can opt out of the firewall, and is still a member", () => {
 test("a mistake is reported once, at its place in the file", () => {
   expect(renderMembers(`{${OPERATORS}, members: [lan]}`, "address: 192.0.2.21")).toBe("all.firewall.members[0]");
 });
+
+test("the subnet for Kubernetes is a member only if the machine's address in it is unknown", () => {
+  const membersWith = (subnet: string) =>
+    renderMembers(`{${OPERATORS}}`, `address: 192.0.2.21, document: {node: {addresses: [${subnet}]}}`)[0];
+  expect(membersWith("10.2.0.0/24")).toBe("10.2.0.0/24 192.0.2.11/32 192.0.2.21/32");
+  expect(membersWith("192.0.2.0/24")).toBe("192.0.2.11/32 192.0.2.21/32");
+});

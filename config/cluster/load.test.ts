@@ -123,7 +123,7 @@ describe("findings", () => {
     [
       "a static address that each machine sets for a network of its own",
       PAIR + machine("a", "worker", 2, `document: ${STATIC}`) + machine("b", "worker", 3, `document: ${STATIC}`),
-      [],
+      ["5 shared-address machines[3].document.links[0].addresses[0]"],
     ],
     ...(
       [

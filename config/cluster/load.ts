@@ -3,7 +3,7 @@ import type * as z from "zod";
 import { type Finding, hasErrors } from "../../lib/core/finding.ts";
 import { collectSecretValues, maskKnownSecrets } from "../known-secrets.ts";
 import { type LimitedFindings, limitFindings } from "../limit-findings.ts";
-import { locateProblem, parseDocument, type ParseDocumentOptions, type ParsedDocument } from "../load.ts";
+import { locateProblem, parseDocument } from "../load.ts";
 import { clusterFileHints, clusterFileMessages } from "../messages/cluster-file.ts";
 import { isMacAddress, normalizeInterfaceMatch } from "../names.ts";
 import { addPasteArtifactHints } from "../paste-artifacts.ts";
@@ -17,6 +17,7 @@ import { findSplitKernelArgs } from "../split-kernel-args.ts";
 import { explainEncryptedFile } from "../unfilled-secret.ts";
 import { type DecodedYaml, decodeYamlDocument, type DocumentProblem } from "../yaml.ts";
 import { checkMachineList, checkMesh, checkSharedSettings, checkWorkerRanges } from "./checks.ts";
+import { checkAddressConflicts, checkDeferring, type ClusterFileOptions, type DocumentCheck } from "./defer.ts";
 import { CLUSTER_FILE_KEYS } from "./detect.ts";
 import { groupMachineFindings, identifyFinding, type MachineFinding, toFileFinding, traceFinding } from "./findings.ts";
 import { completeDocument } from "./generate.ts";
@@ -37,6 +38,7 @@ import {
 } from "./tree.ts";
 import { formatWrittenDocument, writeTree } from "./write.ts";
 import { withWorkerBackup } from "./worker-backup.ts";
+import { checkWorkerPatches, withControllerNetwork } from "./worker-network.ts";
 
 export { isClusterFile } from "./detect.ts";
 
@@ -50,8 +52,6 @@ const PLACEHOLDER_MEMBER = "192.0.2.1";
 /** Every machine's document repeats the shared blocks and is validated on its own, so their total bounds the work. */
 const MAX_SHARED = { chars: 64 * 1024 * 1024, values: 1_000_000 };
 
-type DocumentCheck = (text: string) => Pick<ParsedDocument, "findings" | "document">;
-
 type Outline = DeepReadonlyDefined<z.input<typeof clusterFileOutlineSchema>>;
 
 /**
@@ -60,14 +60,16 @@ type Outline = DeepReadonlyDefined<z.input<typeof clusterFileOutlineSchema>>;
  */
 export function parseClusterFile(
   text: string | Uint8Array,
-  options: ParseDocumentOptions,
-  checkDocument: DocumentCheck = (document) => parseDocument(document, options),
+  options: ClusterFileOptions,
+  checkDocument: DocumentCheck = (document, nowMs) => parseDocument(document, { ...options, nowMs }),
 ): ParsedClusterFile {
   const decoded = decodeYamlDocument(text, CLUSTER_FILE_KEYS);
   const { problems, outline } = readOutline(decoded);
   const findings = problems.map((problem) => toFileFinding(decoded, problem));
   const checked =
-    outline && !hasErrors(findings) ? checkMachines(decoded, outline, readTree(text), checkDocument) : undefined;
+    outline && !hasErrors(findings)
+      ? checkMachines(decoded, outline, readTree(text), checkDocument, options)
+      : undefined;
   const all = finishFindings([...findings, ...(checked?.findings ?? [])], decoded, options.file);
   const limited = limitFindings(explainEncryptedFile(addPasteArtifactHints(all, text), text));
   return checked?.cluster === undefined || hasErrors(all)
@@ -159,6 +161,7 @@ function checkMachines(
   outline: Outline,
   file: Tree,
   checkDocument: DocumentCheck,
+  options: ClusterFileOptions,
 ): { readonly findings: readonly Finding[]; readonly cluster?: ClusterFile } {
   const mesh: ClusterMesh | undefined = outline.mesh && { ...MESH_DEFAULTS, ...outline.mesh };
   const problems: DocumentProblem[] = [];
@@ -168,7 +171,7 @@ function checkMachines(
   const founder = chooseDefaultFounder(entries);
   const found: MachineFinding[] = [];
   const positionOf = (path: DocumentFieldPath) => decoded.positionOf(locateProblem(decoded, { path, code: "" }));
-  const machines = entries.flatMap((machine): readonly ClusterMachine[] => {
+  const parsed = withControllerNetwork(entries).flatMap((machine): readonly ClusterMachine[] => {
     // The range stands in for the machine's address, so that an overlap gives the same message for every machine.
     const meshValues = mesh && { settings: mesh, address: mesh.network, peers: [] };
     const written = writeTree(
@@ -179,22 +182,25 @@ function checkMachines(
         mesh: meshValues,
       }),
     );
-    const { findings, document } = checkDocument(formatWrittenDocument(written));
+    const { findings, document, deferred } = checkDeferring(checkDocument, formatWrittenDocument(written), options);
     for (const finding of findings) found.push({ machine, finding: traceFinding(decoded, written, finding) });
     const position = positionOf(["machines", machine.index]);
-    return document === undefined ? [] : [{ ...machine, settings: document, position }];
+    const deferredErrors = deferred.map((one) => ({ field: one.path, finding: traceFinding(decoded, written, one) }));
+    return document === undefined ? [] : [{ ...machine, settings: document, position, deferredErrors }];
   });
+  const { machines, conflicts } = checkAddressConflicts(decoded, parsed, mesh, options);
   const findings = [
     ...problems,
     ...checkMachineList(entries, (path) => positionOf(path).line),
     ...(mesh === undefined ? [] : checkMesh(mesh, entries)),
     ...checkSharedSettings(machines),
     ...checkWorkerRanges(machines),
+    ...checkWorkerPatches(machines),
     ...(entries.some(({ role }) => role === "worker") ? [] : checkUnusedWorkersBlock(outline)),
   ].map((problem) => toFileFinding(decoded, problem));
   const name = machines[0]?.settings.cluster.name ?? "";
   return {
-    findings: [...groupMachineFindings(found, entries), ...findings],
+    findings: [...groupMachineFindings(found, entries), ...findings, ...conflicts],
     cluster: { name, ...(mesh === undefined ? {} : { mesh }), machines },
   };
 }

@@ -103,10 +103,5 @@ const CONTROLLER_ONLY_FIELDS: readonly string[] = [
   "k0s",
 ];
 
-/** A worker's kubelet needs this one part of the patch. */
-const DUAL_STACK = ["k0s", "patch", "spec", "network", "dualStack"];
-
-export function withoutControllerFields(all: MapTree): MapTree {
-  const rest = CONTROLLER_ONLY_FIELDS.reduce((map, field) => withTree(map, field.split("."), undefined), all);
-  return withTree(rest, DUAL_STACK, getTree(all, ...DUAL_STACK));
-}
+export const withoutControllerFields = (all: MapTree): MapTree =>
+  CONTROLLER_ONLY_FIELDS.reduce((map, field) => withTree(map, field.split("."), undefined), all);

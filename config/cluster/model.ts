@@ -1,8 +1,9 @@
 /** The types of a validated cluster file. docs/reference/cluster-file.md describes the format. */
+import type { Finding } from "../../lib/core/finding.ts";
 import { type NodeApiEndpoint, parseNodeAddress } from "../../lib/core/node-address.ts";
 import type { Document, Role } from "../document.ts";
 import type { TextPosition } from "../yaml.ts";
-import { type MapTree, type Tree, getTree, getTreeItems } from "./tree.ts";
+import { type MapTree, type Tree, getTree, getTreeItems, getTreeValue } from "./tree.ts";
 
 export const MAX_CLUSTER_MACHINES = 1000;
 
@@ -32,6 +33,15 @@ export interface ClusterMachine extends MachineEntry {
   readonly settings: Document;
   /** Where the machine's entry starts in the file. */
   readonly position: TextPosition;
+  readonly deferredErrors?: readonly DeferredError[];
+}
+
+/** An error that does not apply if the machine already runs the value. */
+export interface DeferredError {
+  /** The finding, with its path and position in the cluster file. */
+  readonly finding: Finding;
+  /** The path of the value in the machine's `settings`. */
+  readonly field: string;
 }
 
 export interface ClusterMesh {
@@ -65,3 +75,10 @@ export function getMachineEndpoint({ address }: Pick<MachineEntry, "address">): 
 
 export const listLinkAddresses = ({ fields }: MachineEntry): readonly Tree[] =>
   getTreeItems(getTree(fields, "links")).flatMap((link) => getTreeItems(getTree(link, "addresses")));
+
+/** Returns the virtual IP without its prefix length. */
+export const findVirtualIp = (machines: readonly MachineEntry[]): string | undefined =>
+  machines
+    .map(({ fields }) => getTreeValue(fields, "ha", "virtualIP"))
+    .find((value) => typeof value === "string")
+    ?.split("/")[0];

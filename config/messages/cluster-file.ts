@@ -91,7 +91,7 @@ export const clusterFileMessages = {
   rangeNotOnWorker: (field: string, controller: string, worker: string): ValidationProblem =>
     problem(
       "conflict",
-      `${field} is set for ${controller}, but ${worker} would use the default, for example to bypass the proxy`,
+      `${field} is set for ${controller}, but ${worker} would use the default to check its networks for overlaps`,
       "move it under all; for workers that already run with another range, set that range under workers",
     ),
   secondDocument: (): ValidationProblem =>

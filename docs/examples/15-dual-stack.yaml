@@ -8,7 +8,7 @@ network:
   cni: calico
 k0s:
   # The patch merges maps by key and replaces lists and scalar values. The documents of workers also need
-  # spec.network.dualStack.enabled in their patch, because a kubelet must be given both addresses of its node.
+  # spec.network.dualStack in their patch, for their kubelets and firewalls. A cluster file gives it to them.
   patch:
     spec:
       network:

@@ -2,7 +2,8 @@
 import type { Document } from "../../config/document.ts";
 import { parseIp, isSameIpAddress } from "../../config/ip.ts";
 import { getVirtualIp } from "../../k0s/addresses.ts";
-import { listPinnedAddresses } from "../../k0s/pinned-addresses.ts";
+import { formatDocumentPath } from "../../config/path.ts";
+import { listPinnedAddresses } from "../../config/pinned-addresses.ts";
 import type { BackupManifest } from "../../lib/archive/model.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { ipRangesOverlap } from "../../provision/machine/addresses.ts";
@@ -36,7 +37,8 @@ export function lintPinnedAddresses(input: RestoreAddressInput): readonly Findin
   const hint = isInService
     ? "remove or correct the field with `cctl apply --own-patch`, or reset the node and restore with --config"
     : "remove or correct the field in a copy of the document, and pass that copy with --config";
-  return listPinnedAddresses(document.k0s.patch).flatMap(({ path, address, use }): readonly Finding[] => {
+  return listPinnedAddresses(document.k0s.patch).flatMap(({ field, address, use }): readonly Finding[] => {
+    const path = formatDocumentPath(field);
     const isAmong = (addresses: readonly string[]): boolean => addresses.some((one) => isSameIpAddress(one, address));
     if (isAmong(own) || RANGES_OF_EVERY_MACHINE.some((range) => ipRangesOverlap(range, address))) return [];
     const report = (isError: boolean, message: string): readonly Finding[] => [

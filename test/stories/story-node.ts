@@ -16,7 +16,7 @@ import type { ApiServices } from "../../supervisor/server/services.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { confirmOnNewCaConnection, pendingOperatorCaOf, confirmOrCancelApply } from "../../apply/waiting.ts";
-import { parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { fail } from "../../lib/core/app-error.ts";
@@ -100,8 +100,8 @@ export async function startStoryNode(
   machine.put(`${paths.apiDir}/server.pem`, server.privateKey + server.certificate, { mode: 0o600 });
   const enrollment = await loadOrCreateClaimCode(machine, paths.enrollment, fingerprint);
   if (!enrollment.ok) throw new Error(enrollment.error.message);
-  const parse = (text: string): ReturnType<ApiServices["config"]["parse"]> =>
-    parseDocument(text, { nowMs: machine.clock.nowMs() });
+  const parse = (text: string, nowMs = machine.clock.nowMs()): ReturnType<ApiServices["config"]["parse"]> =>
+    parseDocument(text, { nowMs });
   const code = (): string => {
     const stored = JSON.parse(machine.text(paths.enrollment) ?? "{}") as { readonly code?: string };
     return stored.code ?? "";
@@ -247,7 +247,7 @@ function simulateBootstrap(
   { state, machine, marker }: { readonly state: NodeStateStore; readonly machine: FakeHost; readonly marker: string },
   { addresses = {}, secretOf }: BootstrapInputs = {},
 ): void {
-  const { document, findings } = parseDocument(text, { nowMs: machine.clock.nowMs() });
+  const { document, findings } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document === undefined) throw new Error(JSON.stringify(findings));
   const hostname = document.node.name ?? "corium-01234567";
   machine.put("/proc/sys/kernel/hostname", `${hostname}\n`);

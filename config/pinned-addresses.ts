@@ -1,6 +1,6 @@
 /** Finds the IP addresses that `k0s.patch` sets and that may belong to one particular machine. */
-import { parseIp } from "../config/ip.ts";
-import { formatDocumentPath, getValueAtPath, type DocumentFieldPath } from "../config/path.ts";
+import { parseIp } from "./ip.ts";
+import { getValueAtPath, type DocumentFieldPath } from "./path.ts";
 
 /**
  * What k0s does with an address. It must be able to `listen` on it, or it does not start. It can `advertise` an address
@@ -10,7 +10,7 @@ export type PinnedAddressUse = "listen" | "advertise" | "cluster";
 
 export interface PinnedAddress {
   /** The field's path in the document, such as `k0s.patch.spec.api.address`. */
-  readonly path: string;
+  readonly field: DocumentFieldPath;
   readonly address: string;
   readonly use: PinnedAddressUse;
 }
@@ -58,7 +58,7 @@ function extractAddresses(value: unknown): readonly string[] {
 }
 
 const toPinned = ([path, value]: Field, use: PinnedAddressUse | undefined): readonly PinnedAddress[] =>
-  use === undefined ? [] : extractAddresses(value).map((address) => ({ path: formatDocumentPath(path), address, use }));
+  use === undefined ? [] : extractAddresses(value).map((address) => ({ field: path, address, use }));
 
 function listFlagAddresses([path, component]: Field): readonly PinnedAddress[] {
   const [extraArgs, rawArgs] = [getValueAtPath(component, ["extraArgs"]), getValueAtPath(component, ["rawArgs"])];
