@@ -171,6 +171,18 @@ testNeeding(NEEDS, "an interface counts as physical if it has no kind or one of 
   expect(await findReachable(hosts.pod, target)).toEqual([]);
 });
 
+testNeeding(NEEDS, "traffic that Cilium marks for its proxy passes, but only with a custom CNI", async () => {
+  // The upper half of the mark holds the proxy's port.
+  const rules = "tcp dport 80 meta mark set 0x3a980200; tcp dport 22 meta mark set 0xa00";
+  await nft(`table ip marks { chain prerouting { type filter hook prerouting priority raw; ${rules}; }; }`);
+  const targets = listTargets("tcp", NODE, [22, 80]);
+  expect(await load(render(`${WITH_FIREWALL}network: { cni: custom }`))).toEqual(ok(undefined));
+  const withCustomCni = await findReachable(hosts.stranger, targets);
+  await nft("delete table ip marks");
+  expect(withCustomCni).toEqual([`tcp ${NODE} 80`]);
+  expect(render(WITH_FIREWALL)).not.toContain("0x200");
+});
+
 testNeeding(NEEDS, "each source reaches exactly its ports, over IPv4 and IPv6", async () => {
   expect(await load(render(WITH_FIREWALL))).toEqual(ok(undefined));
   // Neighbor discovery has to pass the rules too.
