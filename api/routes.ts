@@ -10,6 +10,7 @@ import type { Operation } from "./records.ts";
 import type { BackupBegun, BackupBody, BackupsAnswer, KeptAnswer, KeptBackupsAnswer } from "./backup.ts";
 import type { VolumeBackupAnswer, VolumeBackupBody, VolumeBackupStarted } from "./volume-backup.ts";
 import type { DefragAnswer, DefragBody, EtcdMemberAnswer } from "./datastore.ts";
+import type { HardwareReport } from "./hardware.ts";
 import type { ImagesAnswer, OfferImagesBody, PushAnswer } from "./images.ts";
 import type * as kubeconfigs from "./kubeconfigs.ts";
 import type { MediaProofAnswer, MediaProofBody } from "./media.ts";
@@ -86,6 +87,7 @@ export interface ApiRoutes {
   listAudit: { route: "GET /v1/audit"; lines: wire.AuditLine | wire.StreamMark };
   listLogs: { route: "GET /v1/logs"; lines: wire.LogLine | wire.StreamMark };
   getSupport: { route: "GET /v1/support"; bytes: string };
+  getHardware: { route: "GET /v1/hardware"; 200: HardwareReport };
   listServices: { route: "GET /v1/services"; 200: wire.ServicesAnswer };
   /** The response is an empty object if systemd cannot be queried after the restart. */
   restartService: { route: "POST /v1/services/:unit/restart"; 200: Partial<wire.ServiceAnswer> };

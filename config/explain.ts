@@ -41,6 +41,10 @@ const ADDED_FIELDS: Readonly<Record<string, string>> = {
   "k0s.certificateRenewal": "0.2",
   "links[].bond.lacpRate": "0.2",
   "links[].bond.transmitHashPolicy": "0.2",
+  "node.addresses": "0.2",
+  "links[].bridge": "0.2",
+  "links[].dhcpMetric": "0.2",
+  "links[].macAddress": "0.2",
   "node.kernelArgs": "0.2",
   "node.lvmVolumeGroups": "0.2",
   "node.modules[].name": "0.2",
@@ -48,6 +52,7 @@ const ADDED_FIELDS: Readonly<Record<string, string>> = {
   "upgrades.maxDownloadRate": "0.2",
   ups: "0.2",
   volumes: "0.2",
+  "wireguard[].hub": "0.2",
 };
 
 const findIntroducingRelease = (pattern: string): string =>
@@ -82,7 +87,7 @@ export function explainField(field: string): FieldDocumentation | { readonly nea
   const candidates = BLOCK_PREFIX.test(plain(field)) ? documentFields : [...documentFields, ...clusterFields];
   const found = candidates.find(({ pattern }) => plain(pattern) === wanted);
   if (found !== undefined) return found;
-  const all = /^(?:machines?|mesh)\b/.test(wanted) ? clusterFields : documentFields;
+  const all = /^(?:machines?|mesh|hub)\b/.test(wanted) ? clusterFields : documentFields;
   const last = (pattern: string): string => plain(pattern).split(".").at(-1) ?? "";
   const endingIn = (name: string | undefined): readonly string[] =>
     all.map(({ pattern }) => pattern).filter((pattern) => last(pattern) === name);

@@ -4,6 +4,7 @@ import { getMachineEndpoint } from "../../config/cluster/model.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { checkAllControllersListed } from "../cluster/controllers.ts";
 import { type ClusterMember, type Known, type NodeSnapshot, runsControlPlane } from "../engine/model.ts";
+import { lintDeferredErrors } from "./deferred-errors.ts";
 import {
   type ApplyRequest,
   type ClusterSnapshot,
@@ -64,6 +65,7 @@ export const lintCluster = (snapshot: ClusterSnapshot): readonly Finding[] => {
   const skipProblems = lintSkippedControllers(snapshot);
   return [
     ...(skipProblems.length > 0 ? skipProblems : lintSharedChange(snapshot)),
+    ...lintDeferredErrors(snapshot.machines),
     ...lintNewControllers(snapshot),
     ...lintOtherDeadControllers(snapshot),
     ...lintLastController(snapshot),
@@ -172,7 +174,9 @@ function lintLastController(snapshot: ClusterSnapshot): readonly Finding[] {
 /** Without a virtual IP or a load balancer, the endpoint is the address of one controller. */
 function lintEndpointHolder({ departures, machines }: ClusterSnapshot): readonly Finding[] {
   const endpoint = machines.find(runsControlPlane)?.current?.document.cluster.endpoint;
-  const isKept = machines.some((one) => isController(one) && getMachineEndpoint(one.pin)?.host === endpoint);
+  const isKept = machines.some(
+    (one) => isController(one) && getMachineEndpoint(one.isThroughTunnel ? one.machine : one.pin)?.host === endpoint,
+  );
   const holder = departures.find(({ member, traces }) => member?.isController === true && traces.host === endpoint);
   if (endpoint === undefined || holder === undefined || isKept) return [];
   const message = `cannot remove ${holder.name}: its address ${endpoint} is the cluster's endpoint, which all nodes connect to`;

@@ -1,6 +1,7 @@
 import { validateAddonsConfig, validateHelmRepositories } from "./addons.ts";
 import { validateApiConfig } from "./api.ts";
 import { validateBackupConfig, validateBackupStoreConfig } from "./backup.ts";
+import { validateBridges } from "./bridges.ts";
 import { validateNoDiskUsedTwice } from "./claims.ts";
 import { validateFirewallConfig } from "./firewall.ts";
 import { validateHaConfig } from "./ha.ts";
@@ -16,7 +17,8 @@ import { validateLinksConfig } from "./links.ts";
 import { validateLuksConfig } from "./luks.ts";
 import { validateManifests } from "./manifests.ts";
 import { validateMountPoints } from "./mounts.ts";
-import { checkNodeLabels, checkNodeTaints } from "./node.ts";
+import { checkNetworkKernelArgs } from "./network-args.ts";
+import { checkNodeAddresses, checkNodeLabels, checkNodeTaints } from "./node.ts";
 import { checkUnimplementedFields } from "./not-implemented.ts";
 import { validateProxyConfig, validateRegistriesConfig, validateUpsConfig } from "./outbound.ts";
 import { validateRaidConfig } from "./raid.ts";
@@ -53,6 +55,7 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   checkTrustedCertificates,
   checkNodeLabels,
   checkNodeTaints,
+  checkNodeAddresses,
   checkHostSettings,
   validateAddonsConfig,
   validateHelmRepositories,
@@ -68,6 +71,8 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   validateNoDiskUsedTwice,
   validateMountPoints,
   validateLinksConfig,
+  validateBridges,
+  checkNetworkKernelArgs,
   checkLinkLocalServers,
   validateWireguardConfig,
   validateWireguardAllowedIps,

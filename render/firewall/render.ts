@@ -7,8 +7,9 @@ import { clearCidrHostBits, isIpv6LinkLocal, normalizeIp, parseCidr, parseIp } f
 import { isFirewallGroup } from "../../config/schema/firewall.ts";
 import { getVirtualIp, kubeletNodeIps } from "../../k0s/addresses.ts";
 import { valueAt } from "../../k0s/merge.ts";
-import { runsKubeRouter } from "../../k0s/pod-network.ts";
+import { runsKubeRouter, usesCni } from "../../k0s/pod-network.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
+import { UPLINK_BRIDGE_GROUP } from "../network.ts";
 import { CONTAINER_NIC_NAME } from "../../lib/core/hardware.ts";
 import { FIREWALL_RULES_FILE, FIREWALL_TABLE, RECOVERY_SET } from "./model.ts";
 import { type IncomingTraffic, listTrafficOfNode, readK0sSpec, resolvePorts } from "./ports.ts";
@@ -25,6 +26,9 @@ export const filtersIncomingTraffic = (rules: string): boolean => rules.includes
 
 /** kube-proxy sets this mark on the packets that it is going to masquerade. */
 const MASQUERADE_MARK = "0x4000";
+
+/** Cilium marks the Ingress and Gateway traffic that it hands to its proxy. A sender cannot set a mark. */
+const TO_CILIUM_PROXY = "meta mark & 0xf00 == 0x200";
 
 const FAMILIES = [
   { version: 4, header: "ip" },
@@ -65,13 +69,14 @@ const accept = (matches: readonly string[]): readonly string[] => matches.map((m
 
 const acceptVirtualInterfaces = (side: "iif" | "oif"): readonly string[] => [
   "# A physical interface has no kind, and so does not match this rule.",
-  `${side}name != "${CONTAINER_NIC_NAME}" meta ${side}kind != { "bond", "vlan", "dsa", "ipoib" } accept`,
+  `${side}name != "${CONTAINER_NIC_NAME}" ${side}group != ${UPLINK_BRIDGE_GROUP} meta ${side}kind != { "bond", "vlan", "dsa", "ipoib" } accept`,
 ];
 
 export function renderFirewall(document: Document): readonly RenderedFile[] {
   const { firewall } = document;
   const overlayAddresses = listOverlayAddresses(document);
-  if (firewall === undefined && overlayAddresses.length === 0) return [];
+  const hubChains = renderHubChains(document);
+  if (firewall === undefined && overlayAddresses.length === 0 && hubChains.length === 0) return [];
   const filter = firewall && renderFilter(document, firewall);
   const prerouting = block("chain prerouting", [
     "# This chain runs before kube-proxy's DNAT, so it sees the address that the sender chose.",
@@ -86,9 +91,42 @@ export function renderFirewall(document: Document): readonly RenderedFile[] {
     ...prerouting,
     ...(filter?.input ?? []),
     ...renderPodTrafficChains(document),
+    ...hubChains,
   ]);
   const content = `# Written by corium from the node's document.\n${DELETE_FIREWALL_TABLE}${table.join("\n")}\n`;
   return [{ path: FIREWALL_RULES_FILE, mode: 0o644, content }];
+}
+
+/**
+ * Lets only operators start connections through a hub's interface. The rules match a packet's direction and not its
+ * connection's state, so they also end the connections that a site opened before they were loaded.
+ */
+function renderHubChains({ wireguard }: Document): readonly string[] {
+  const hubs = wireguard.flatMap(({ name, address, hub }) => (hub === undefined ? [] : { name, address, ...hub }));
+  if (hubs.length === 0) return [];
+  const passOnlyOperators = (side: "iifname" | "oifname"): readonly string[] => [
+    "ct direction reply accept",
+    ...hubs.flatMap(({ name, operators }) =>
+      [...accept(matchAddresses("saddr", operators)), "drop"].map((rule) => `${side} "${name}" ${rule}`),
+    ),
+  ];
+  const ownAddresses = hubs.flatMap(({ address }) => address.map((cidr) => normalizeIp(cidr.split("/")[0] ?? "")));
+  return [
+    ...block("chain hub_incoming", [
+      "type filter hook prerouting priority mangle; policy accept",
+      "# A site pings the hub to check the tunnel's MTU.",
+      ...ownAddresses.map((ip) =>
+        ip.includes(":")
+          ? `ip6 daddr ${ip} icmpv6 type echo-request accept`
+          : `ip daddr ${ip} icmp type echo-request accept`,
+      ),
+      ...passOnlyOperators("iifname"),
+    ]),
+    ...block("chain hub_outgoing", [
+      "type filter hook forward priority filter; policy accept",
+      ...passOnlyOperators("oifname"),
+    ]),
+  ];
 }
 
 /**
@@ -199,6 +237,7 @@ function renderFilter(
       "ct state established,related accept",
       "iif lo accept",
       ...accept(matchGroup("pods")),
+      ...(usesCni(document, "custom") ? accept([TO_CILIUM_PROXY]) : []),
       `tcp dport @${RECOVERY_SET} accept`,
       ...listTrafficOfNode(document, spec).flatMap((traffic) =>
         matchTraffic(traffic, document, spec).flatMap((what) => acceptFrom(traffic.from, what)),

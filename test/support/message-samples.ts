@@ -6,7 +6,11 @@ import { onCalendarErrorMessages } from "../../config/messages/calendar.ts";
 import { clusterFileMessages } from "../../config/messages/cluster-file.ts";
 import type { ValidationProblem } from "../../config/messages/codes.ts";
 import { yamlErrorMessages } from "../../config/messages/decode.ts";
+import { wireguardHubMessages } from "../../config/messages/wireguard-hub.ts";
 import { firewallMessages } from "../../config/messages/firewall.ts";
+import { addressProblems } from "./address-message-samples.ts";
+import { networkSampleProblems } from "./network-message-samples.ts";
+import { hubSampleProblems } from "./hub-message-samples.ts";
 import { workloadStorageProblems } from "./workload-storage-samples.ts";
 import { hostValidationMessages } from "../../config/messages/host.ts";
 import { valueTypeHints, valueTypeNames } from "../../config/messages/kinds.ts";
@@ -16,7 +20,9 @@ import { s3ValidationMessages } from "../../config/messages/s3.ts";
 import { VOLUME_BACKUP_MESSAGE_SAMPLES } from "./volume-backup-message-samples.ts";
 import { ipRangeLabelsForMessages, crossFieldValidationMessages } from "../../config/messages/rules.ts";
 import { invalidValueMessages } from "../../config/messages/values.ts";
+import { userDataSampleProblems } from "./user-data-message-samples.ts";
 import { volumesSampleProblems } from "./volumes-message-samples.ts";
+import { foreignFormSampleProblems } from "./foreign-form-message-samples.ts";
 import { addonSampleProblems } from "./addon-message-samples.ts";
 
 type Catalogue = Readonly<Record<string, (...args: never[]) => ValidationProblem>>;
@@ -286,6 +292,12 @@ const linkSamples: Samples<typeof networkValidationMessages> = {
   secondGateway: [[4, "links[0].gateway"]],
   routeFamily: [["2001:db8::/32", "192.0.2.1"]],
   haMember: [["eno1"]],
+  macAddress: [["eno1"]],
+  macAddressNotAllowed: [[]],
+  generatedMac: [["bond0"]],
+  sharedMac: [["n1", "n2"]],
+  haAmbiguousMac: [["br0"]],
+  metricWithoutDhcp: [[]],
   virtual: [["192.0.2.100/24"]],
 };
 
@@ -417,16 +429,22 @@ const callAll = <T extends Catalogue>(catalogue: T, samples: Samples<T>): readon
 /** A sample of every problem that a document can have, in catalog order. */
 export const sampleProblems: readonly ValidationProblem[] = [
   ...callAll(yamlErrorMessages, decodeSamples),
+  ...userDataSampleProblems,
   ...callAll(invalidValueMessages, valueSamples),
   ...callAll(crossFieldValidationMessages, ruleSamples),
   ...callAll(networkValidationMessages, linkSamples),
+  ...networkSampleProblems,
   ...callAll(proxyRegistryTrustMessages, outboundSamples),
   ...addonSampleProblems,
+  ...foreignFormSampleProblems,
   ...callAll(s3ValidationMessages, s3Samples),
   ...volumesSampleProblems,
   ...VOLUME_BACKUP_MESSAGE_SAMPLES,
   ...callAll(hostValidationMessages, hostSamples),
   ...workloadStorageProblems,
+  ...addressProblems,
   ...callAll(firewallMessages, firewallSamples),
+  ...callAll(wireguardHubMessages, { hubWithNodeAddress: [[]], hubWithoutSites: [[]] }),
+  ...hubSampleProblems,
   ...callAll(clusterFileMessages, clusterFileSamples),
 ];

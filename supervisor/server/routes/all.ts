@@ -21,6 +21,7 @@ import { UNFENCE_CONTROLLER_ROUTES } from "./fencing.ts";
 import { FIREWALL_ROUTES } from "./firewall.ts";
 import { CNI_HANDOVER_ROUTES } from "./handover.ts";
 import { HA_PASSWORD_ROUTES } from "./ha-password.ts";
+import { HARDWARE_ROUTES } from "./hardware.ts";
 import { IMAGE_BUNDLE_ROUTES } from "./images.ts";
 import { INSTALL_ROUTES } from "./install.ts";
 import { POWER_ROUTES } from "./lifecycle.ts";
@@ -62,6 +63,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...SERVICE_ROUTES,
   ...LOG_ROUTES,
   ...SUPPORT_ARCHIVE_ROUTES,
+  ...HARDWARE_ROUTES,
   ...POWER_ROUTES,
   ...POD_VOLUME_ROUTES,
   ...UPGRADE_ROUTES,
