@@ -3,6 +3,7 @@ import { expect } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseDocument } from "yaml";
+import { TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 import { runProgramOrThrow } from "../../../sandbox/container/process.ts";
 import { runCctlOrThrow, startCctl } from "../cluster-file/run.ts";
@@ -42,7 +43,10 @@ async function queryShop(site: LifeSite, sql: string): Promise<string> {
 const selectDigest = (last: number): string =>
   `SELECT count(*), hex(sha3_query('SELECT * FROM orders WHERE id <= ${last} ORDER BY id')) FROM orders WHERE id <= ${last}`;
 
-async function openShop(site: LifeSite, placement: { ingress?: string; shop?: string } = {}): Promise<void> {
+async function openShop(
+  site: LifeSite,
+  placement: { ingress?: string; shop?: string; endpoint?: string } = {},
+): Promise<void> {
   const [depot] = await Promise.all([
     startShopDepot(site.lab, placement.ingress),
     site.bootAndClaim(site.file.machines),
@@ -50,10 +54,10 @@ async function openShop(site: LifeSite, placement: { ingress?: string; shop?: st
   depots.set(site, depot);
   const { images, addons, backup } = depot;
   const manifests = [{ name: "shop", files: [{ name: "shop.yaml", content: renderShopManifest(placement.shop) }] }];
-  const hasSeveralControllers = site.file.machines.filter(({ role }) => role !== "worker").length > 1;
+  const { endpoint } = placement;
   site.file.blocks = {
-    all: { cluster: { name: "demo", kubeletDirectory: "/var/lib/kubelet" }, volumes: {}, images, backup },
-    controllers: { ...(!hasSeveralControllers && { ha: undefined }), addons, manifests },
+    all: { cluster: { name: "demo", endpoint, kubeletDirectory: "/var/lib/kubelet" }, volumes: {}, images, backup },
+    controllers: { ...(endpoint === undefined && { ha: undefined }), addons, manifests },
   };
   expect(await site.apply()).toContain("in service, healthy, and match");
   await waitForRowAfter(site, 0);
@@ -74,7 +78,7 @@ export async function expectShopOpensOnWorker(site: LifeSite): Promise<void> {
 
 export async function expectShopOpensOnController(site: LifeSite): Promise<void> {
   site.file.machines = SITE_CONTROLLERS.slice(0, 2);
-  await openShop(site, { shop: "c2" });
+  await openShop(site, { shop: "c2", endpoint: TEST_CLUSTER_VIP });
 }
 
 /** Backs up the shop's machine while the shop writes, and returns the rows that were committed before that began. */
