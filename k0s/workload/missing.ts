@@ -34,6 +34,8 @@ export interface PodSummary extends ObjectSummary {
 /** The summary of a ReplicaSet, StatefulSet or DaemonSet. */
 export interface PodControllerSummary extends ObjectSummary {
   readonly replicas: number;
+  /** The replicas of a ReplicaSet's Deployment. During a rollout, its ReplicaSets together have more than that. */
+  readonly deploymentReplicas: number | undefined;
 }
 
 export interface ClusterWorkloadState {
@@ -141,7 +143,28 @@ export function summarizePodController(
     kind === "DaemonSet" ? ["status", "desiredNumberScheduled"] : ["spec", "replicas"],
   );
   const isLeaving = textAt(set, "metadata", "deletionTimestamp") !== undefined;
-  return { ...summarize(kind, set), replicas: typeof replicas === "number" && !isLeaving ? replicas : 0 };
+  const desired = textAt(set, "metadata", "annotations", "deployment.kubernetes.io/desired-replicas");
+  return {
+    ...summarize(kind, set),
+    replicas: typeof replicas === "number" && !isLeaving ? replicas : 0,
+    deploymentReplicas: Number(desired) || undefined,
+  };
+}
+
+/**
+ * Groups the ReplicaSets of each Deployment, because one in a rollout is running if enough pods of any revision are
+ * ready. k0s's CoreDNS stays in a rollout for as long as a cluster of several Nodes has shrunk to one.
+ */
+function groupByWorkload(
+  sets: readonly PodControllerSummary[],
+): readonly { readonly id: string; readonly setIds: readonly string[]; readonly replicas: number }[] {
+  const active = sets.filter(({ replicas }) => replicas > 0);
+  const groups = Map.groupBy(active, ({ id, owner }) => (owner?.startsWith("Deployment ") === true ? owner : id));
+  return [...groups].map(([id, members]) => {
+    const total = members.reduce((sum, { replicas }) => sum + replicas, 0);
+    const desired = Math.max(...members.map(({ deploymentReplicas = total }) => deploymentReplicas));
+    return { id, setIds: members.map((member) => member.id), replicas: Math.min(total, desired) };
+  });
 }
 
 /**
@@ -176,17 +199,17 @@ export function findMissingWorkloads(
 
   const expectedPods = pods.filter(({ isExpected }) => isExpected);
   const podsByOwner = Map.groupBy(expectedPods, ({ owner }) => owner);
-  const missingSets = sets.filter(isCounted).flatMap(({ id, owner, replicas }): readonly MissingWorkload[] => {
+  const workloads = groupByWorkload(sets.filter(isCounted));
+  const missingSets = workloads.flatMap(({ id, setIds, replicas }): readonly MissingWorkload[] => {
     const isDaemonSet = id.startsWith("DaemonSet ");
-    const reasons = (podsByOwner.get(id) ?? []).map((pod) =>
-      isDaemonSet && ignored.has(`Node ${pod.node}`) ? undefined : whyDown(pod),
-    );
+    const reasons = setIds
+      .flatMap((setId) => podsByOwner.get(setId) ?? [])
+      .map((pod) => (isDaemonSet && ignored.has(`Node ${pod.node}`) ? undefined : whyDown(pod)));
     const ready = reasons.filter((reason) => reason === undefined).length;
     if (ready >= replicas) return [];
     const why = reasons.find((reason) => reason !== undefined);
     const reason = `${ready} of ${replicas} pods ready${why === undefined ? "" : ` (${why})`}`;
-    // A Deployment keeps its name when a rollout replaces its ReplicaSet.
-    return [{ id: owner?.startsWith("Deployment ") === true ? owner : id, reason, isPartial: ready > 0 }];
+    return [{ id, reason, isPartial: ready > 0 }];
   });
 
   const setIds = new Set(sets.map(({ id }) => id));

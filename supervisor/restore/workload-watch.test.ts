@@ -198,3 +198,20 @@ test("waits for one pod of a workload that was only partly ready at backup time"
   lists["pods"]?.pop();
   expect((await after(0)).missing).toEqual(["Deployment apps/web: 0 of 3 pods ready"]);
 });
+
+test("counts the pods of all revisions of a Deployment that is stuck in a rollout", async () => {
+  const { lists, after } = setUpRestoredCluster();
+  const listRevisions = (desired: string) =>
+    ["web-1", "web-2"].map((name) => ({
+      metadata: {
+        ...metadata(name, "Deployment web"),
+        annotations: { "deployment.kubernetes.io/desired-replicas": desired },
+      },
+      spec: { replicas: 1 },
+    }));
+  lists["pods"]?.push(pod("web-2-a", "ReplicaSet web-2", "n1", CRASHING));
+  lists["replicasets"] = listRevisions("2");
+  expect((await after(0)).missing).toEqual(["Deployment apps/web: 1 of 2 pods ready (CrashLoopBackOff)"]);
+  lists["replicasets"] = listRevisions("1");
+  expect((await after(0)).missing).toEqual([]);
+});
