@@ -1,12 +1,9 @@
 /** Recognizes a secret that another tool should have filled in or decrypted. No message quotes the value. */
 import type { Finding } from "../lib/core/finding.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
-import { FILL_IN_HINT } from "./messages/foreign-forms.ts";
+import { FILL_IN_HINT, type Unfilled } from "./messages/foreign-forms.ts";
 
-export interface UnfilledSecret {
-  /** The rest of a sentence whose subject is the secret. */
-  readonly reason: string;
-  readonly hint: string;
+export interface UnfilledSecret extends Unfilled {
   /** True if real passwords have this form too. */
   readonly mayBePassword?: true;
 }

@@ -1,7 +1,8 @@
 /** Messages about values that were written for another tool, or that one should have processed. */
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
-interface Unfilled {
+export interface Unfilled {
+  /** The rest of a sentence whose subject is the value. */
   readonly reason: string;
   readonly hint: string;
 }
@@ -28,6 +29,8 @@ export const foreignFormMessages = {
     ),
   lookupTag: (tag: string): ValidationProblem =>
     problem("type", `the YAML tag ${tag} belongs to another tool`, "Corium looks up nothing; write the value itself"),
+  unfilledSecret: ({ reason, hint }: Unfilled): ValidationProblem =>
+    problem("unfilled-secret", `the secret ${reason}`, hint),
   unfilledValue: ({ reason, hint }: Unfilled): ValidationProblem =>
     problem("unfilled-value", `the value ${reason}`, hint),
 };

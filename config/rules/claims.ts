@@ -1,6 +1,6 @@
 import { deviceComparisonKey, formatDeviceRef, isUnstableDeviceName } from "../device.ts";
 import type { DeviceRef } from "../document.ts";
-import { crossFieldValidationMessages } from "../messages/rules.ts";
+import { storageValidationMessages } from "../messages/storage.ts";
 import { hasTemplatePlaceholder } from "../paste-artifacts.ts";
 import { formatDocumentPath, type DocumentFieldPath } from "../path.ts";
 import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
@@ -21,7 +21,7 @@ export function validateNoDiskUsedTwice(context: ValidationRuleContext): void {
   for (const claim of [...claims].sort((a, b) => (context.later(a.path, b.path) === a.path ? 1 : -1))) {
     if (typeof claim.device === "string") {
       if (isUnstableDeviceName(claim.device))
-        context.report(claim.path, crossFieldValidationMessages.unstableDevice(claim.device));
+        context.report(claim.path, storageValidationMessages.unstableDevice(claim.device));
     } else {
       checkSizes(context, claim);
       checkTypeMatchesBus(context, claim);
@@ -33,7 +33,7 @@ export function validateNoDiskUsedTwice(context: ValidationRuleContext): void {
     else
       context.report(
         claim.path,
-        crossFieldValidationMessages.claimedTwice(formatDeviceRef(claim.device), formatDocumentPath(first.path)),
+        storageValidationMessages.claimedTwice(formatDeviceRef(claim.device), formatDocumentPath(first.path)),
       );
   }
 }
@@ -43,7 +43,7 @@ function checkSizes(context: ValidationRuleContext, { path, device }: DiskClaim)
   const [min, max] = [parseSize(device.minSize), parseSize(device.maxSize)];
   if (min === undefined || max === undefined || min <= max) return;
   const at = context.later([...path, "minSize"], [...path, "maxSize"]);
-  context.report(at, crossFieldValidationMessages.sizesCross(device.minSize, device.maxSize));
+  context.report(at, storageValidationMessages.sizesCross(device.minSize, device.maxSize));
 }
 
 /** The disk inventory reports type nvme exactly when the bus is nvme, so the two must agree. */
@@ -51,14 +51,14 @@ function checkTypeMatchesBus(context: ValidationRuleContext, { path, device }: D
   if (typeof device === "string" || device.bus === undefined || device.type === undefined) return;
   if ((device.bus === "nvme") === (device.type === "nvme")) return;
   const at = context.later([...path, "bus"], [...path, "type"]);
-  context.report(at, crossFieldValidationMessages.kindOnBus(device.type, device.bus));
+  context.report(at, storageValidationMessages.kindOnBus(device.type, device.bus));
 }
 
 /** Warns about an unrendered template in a selector. If it is quoted, YAML accepts it as an ordinary string. */
 function checkTemplates(context: ValidationRuleContext, { path, device }: DiskClaim): void {
   for (const [key, value] of Object.entries(device)) {
     if (typeof value === "string" && hasTemplatePlaceholder(value))
-      context.report([...path, key], crossFieldValidationMessages.diskTemplate(value));
+      context.report([...path, key], storageValidationMessages.diskTemplate(value));
   }
 }
 

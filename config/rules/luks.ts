@@ -1,5 +1,6 @@
 import { parseRaidArrayName } from "../device.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
+import { storageValidationMessages } from "../messages/storage.ts";
 import type { DocumentFieldPath } from "../path.ts";
 import {
   checkMutuallyExclusiveFields,
@@ -23,10 +24,10 @@ export function validateLuksConfig(context: ValidationRuleContext): void {
     // A volume may be placed on a declared RAID array that has no filesystem of its own.
     const [at, array] = arrays.get(name) ?? [];
     if (array === undefined && isKnown)
-      context.report([...path, "device"], crossFieldValidationMessages.luksUndeclared(name));
+      context.report([...path, "device"], storageValidationMessages.luksUndeclared(name));
     if (at === undefined || array?.filesystem === "none") continue;
     if (context.isValidAt(["raid", at, "filesystem"])) {
-      context.report([...path, "device"], crossFieldValidationMessages.luksFilesystem(name));
+      context.report([...path, "device"], storageValidationMessages.luksFilesystem(name));
     }
   }
 }
@@ -36,7 +37,7 @@ function checkPassphrase(context: ValidationRuleContext, path: DocumentFieldPath
   if (!checkMutuallyExclusiveFields(context, path, "passphrase", "passphraseFrom")) return;
   if (!context.isValidAt([...path, "unlock"])) return;
   if (unlock !== "passphrase") {
-    for (const field of fields) context.report([...path, field], crossFieldValidationMessages.passphraseWithTpm());
+    for (const field of fields) context.report([...path, field], storageValidationMessages.passphraseWithTpm());
   } else if (fields.length === 0) {
     context.report([...path, "passphrase"], crossFieldValidationMessages.secretMissing("passphrase", "passphraseFrom"));
   }

@@ -1,4 +1,4 @@
-import { crossFieldValidationMessages } from "../messages/rules.ts";
+import { storageValidationMessages } from "../messages/storage.ts";
 import { formatDocumentPath, type DocumentFieldPath } from "../path.ts";
 import { valueTypeNames } from "../messages/kinds.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
@@ -15,7 +15,7 @@ export function validateMountPoints(context: ValidationRuleContext): void {
     ).flatMap(([index, entry]) => {
       const path: DocumentFieldPath = [kind, index, "mountPoint"];
       if (entry.filesystem === "none" && context.given(path))
-        context.report(path, crossFieldValidationMessages.mountWithoutFilesystem());
+        context.report(path, storageValidationMessages.mountWithoutFilesystem());
       return entry.mountPoint === undefined ? [] : [{ path, mountPoint: entry.mountPoint }];
     }),
   );
@@ -24,8 +24,7 @@ export function validateMountPoints(context: ValidationRuleContext): void {
   for (const { path, mountPoint } of all.sort((a, b) => (context.later(a.path, b.path) === a.path ? 1 : -1))) {
     const first = seen.get(mountPoint);
     if (first === undefined) seen.set(mountPoint, path);
-    else
-      context.report(path, crossFieldValidationMessages.mountTwice(mountPoint, formatDocumentPath(first.slice(0, -1))));
+    else context.report(path, storageValidationMessages.mountTwice(mountPoint, formatDocumentPath(first.slice(0, -1))));
   }
 }
 

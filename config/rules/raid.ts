@@ -1,4 +1,4 @@
-import { crossFieldValidationMessages } from "../messages/rules.ts";
+import { storageValidationMessages } from "../messages/storage.ts";
 import { definedEntriesWithIndex, checkUniqueNames, type ValidationRuleContext } from "./rule.ts";
 
 const MIN_DEVICES = { 0: 2, 1: 2, 5: 3, 6: 4, 10: 4 } as const;
@@ -20,18 +20,18 @@ export function validateRaidConfig(context: ValidationRuleContext): void {
   checkUniqueNames(context, ["raid"], raid, "arrays");
   for (const [index, { name, level, devices, spares }] of definedEntriesWithIndex(raid)) {
     if (name !== undefined && install?.mirror !== undefined && SYSTEM_ARRAY.test(name))
-      context.report(["raid", index, "name"], crossFieldValidationMessages.systemArray(name));
+      context.report(["raid", index, "name"], storageValidationMessages.systemArray(name));
     if (name !== undefined && DEVICE_NUMBER.test(name))
-      context.report(["raid", index, "name"], crossFieldValidationMessages.arrayNumber(name));
+      context.report(["raid", index, "name"], storageValidationMessages.arrayNumber(name));
     if (level === undefined) continue;
     if (devices !== undefined && devices.length < MIN_DEVICES[level]) {
       context.report(
         ["raid", index, "devices"],
-        crossFieldValidationMessages.fewMembers(level, MIN_DEVICES[level], devices.length),
+        storageValidationMessages.fewMembers(level, MIN_DEVICES[level], devices.length),
       );
     }
     if (level === 0 && (spares?.length ?? 0) > 0) {
-      context.report(["raid", index, "spares"], crossFieldValidationMessages.sparesOnStripe());
+      context.report(["raid", index, "spares"], storageValidationMessages.sparesOnStripe());
     }
   }
 }

@@ -2,7 +2,6 @@ import { SECRET_KEY_NAME_PATTERN } from "../../lib/core/secret.ts";
 import { maskManifestSecrets } from "../manifest-secrets.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { foreignFormMessages } from "../messages/foreign-forms.ts";
-import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { DocumentFieldPath } from "../path.ts";
 import { SECRET_FIELD_PATTERNS } from "../schema/table.ts";
 import { findEncryption, findUnfilledSecret, findVariable, UNFILLED_VARIABLE } from "../unfilled-secret.ts";
@@ -29,7 +28,7 @@ export function checkUnfilledSecrets(context: ValidationRuleContext): void {
 function checkText(field: string, text: string): ValidationProblem | undefined {
   if (SECRET_FIELD_PATTERNS.includes(field)) {
     const unfilled = findUnfilledSecret(text);
-    return unfilled && crossFieldValidationMessages.unfilledSecret(unfilled);
+    return unfilled && foreignFormMessages.unfilledSecret(unfilled);
   }
   const unfilled = findEncryption(text) ?? (hasUnfilledVariable(field, text) ? UNFILLED_VARIABLE : undefined);
   return unfilled && foreignFormMessages.unfilledValue(unfilled);

@@ -1,4 +1,5 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
+import { storageValidationMessages } from "../messages/storage.ts";
 import { valueTypeNames } from "../messages/kinds.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { invalidValueMessages } from "../messages/values.ts";
@@ -12,13 +13,13 @@ export function validateZfsConfig(context: ValidationRuleContext): void {
   checkUniqueNames(context, ["zfs"], zfs, "pools");
   for (const [index, { vdevs, datasets }] of definedEntriesWithIndex(zfs)) {
     const path: DocumentFieldPath = ["zfs", index, "vdevs"];
-    if (vdevs?.length === 0) context.report(path, crossFieldValidationMessages.noVdevs());
+    if (vdevs?.length === 0) context.report(path, storageValidationMessages.noVdevs());
     for (const [at, { type = "stripe", devices }] of definedEntriesWithIndex(vdevs)) {
       if (devices === undefined || !context.isValidAt([...path, at, "type"])) continue;
       if (devices.length >= MIN_DEVICES[type]) continue;
       context.report(
         [...path, at, "devices"],
-        crossFieldValidationMessages.fewInVdev(type, MIN_DEVICES[type], devices.length),
+        storageValidationMessages.fewInVdev(type, MIN_DEVICES[type], devices.length),
       );
     }
     checkDatasets(context, ["zfs", index, "datasets"], datasets);

@@ -4,5 +4,6 @@ import { FILL_IN_HINT, foreignFormMessages } from "../../config/messages/foreign
 export const foreignFormSampleProblems: readonly ValidationProblem[] = [
   foreignFormMessages.vaultTag(),
   foreignFormMessages.lookupTag("!include"),
+  foreignFormMessages.unfilledSecret({ reason: "looks like an unfilled variable", hint: FILL_IN_HINT }),
   foreignFormMessages.unfilledValue({ reason: "looks like an unfilled variable", hint: FILL_IN_HINT }),
 ];

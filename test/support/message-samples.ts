@@ -18,16 +18,13 @@ import { networkValidationMessages } from "../../config/messages/links.ts";
 import { proxyRegistryTrustMessages } from "../../config/messages/outbound.ts";
 import { s3ValidationMessages } from "../../config/messages/s3.ts";
 import { VOLUME_BACKUP_MESSAGE_SAMPLES } from "./volume-backup-message-samples.ts";
-import { ipRangeLabelsForMessages, crossFieldValidationMessages } from "../../config/messages/rules.ts";
+import { ruleSampleProblems } from "./rule-message-samples.ts";
+import { callAll, type Samples } from "./sample-catalogue.ts";
 import { invalidValueMessages } from "../../config/messages/values.ts";
 import { userDataSampleProblems } from "./user-data-message-samples.ts";
 import { volumesSampleProblems } from "./volumes-message-samples.ts";
 import { foreignFormSampleProblems } from "./foreign-form-message-samples.ts";
 import { addonSampleProblems } from "./addon-message-samples.ts";
-
-type Catalogue = Readonly<Record<string, (...args: never[]) => ValidationProblem>>;
-/** A message has several samples if its wording depends on its arguments. */
-type Samples<T extends Catalogue> = { readonly [K in keyof T]: readonly Parameters<T[K]>[] };
 
 const KEY_FIELDS = ["name", "endpoint", "subjectAltNames"];
 
@@ -170,104 +167,6 @@ const valueSamples: Samples<typeof invalidValueMessages> = {
   kubeletLabel: [["node-role.kubernetes.io/worker"]],
   ambiguous: [["no"]],
   quotedBoolean: [["false"]],
-};
-
-const ruleSamples: Samples<typeof crossFieldValidationMessages> = {
-  roleMissing: [[]],
-  tokenMissing: [[]],
-  joinWithoutToken: [[]],
-  secretMissing: [["authPass", "authPassFrom"]],
-  keyMissing: [[]],
-  sourceMissing: [[]],
-  exclusive: [["token", "tokenFrom"]],
-  authFileWithoutUrl: [[]],
-  singleJoins: [[]],
-  notOnWorker: [["addons"]],
-  patchOnWorker: [[]],
-  haRole: [["single"]],
-  notEnabled: [["backup", "keep"]],
-  noRecipients: [[]],
-  manySenders: [[70, 64]],
-  duplicateSender: [[]],
-  imagesWithoutPods: [[]],
-  imagesPulledAlways: [[]],
-  sendersWithoutApi: [[]],
-  manyRecipients: [[40, 32]],
-  haEndpointMissing: [[]],
-  haBoundary: [["10.0.0.255/24"]],
-  haAddressMissing: [[]],
-  haEndpoint: [["192.0.2.9", "192.0.2.100/24"]],
-  sqliteController: [[]],
-  sqliteJoin: [[]],
-  sqliteHa: [[]],
-  peerIsVirtual: [["192.0.2.100"]],
-  peerFamily: [["fd00::12", "192.0.2.9/24"]],
-  overlayIsVirtual: [["192.0.2.9", "wg0"]],
-  passwordComment: [[]],
-  notYet: [["this release has no ZFS, and its nodes refuse pools"]],
-  overlap: [
-    [ipRangeLabelsForMessages.overlay("wg0"), "10.244.0.1/24", ipRangeLabelsForMessages.podCIDR, "10.244.0.0/16"],
-  ],
-  addressInRange: [["10.244.0.9/24", ipRangeLabelsForMessages.podCIDR, "10.244.0.0/16"]],
-  duplicateName: [["arrays", "data"]],
-  duplicateTaint: [["dedicated", "NoSchedule"]],
-  duplicateKeyOf: [["peer"]],
-  undeclaredRepository: [["jetstack"]],
-  notReadAsText: [["1e3"]],
-  repositoryTwice: [["jetstack"]],
-  handoverCni: [[]],
-  handoverStack: [["site-cni"]],
-  handoverNeeds: [["automatic", "application"]],
-  scheduleWithoutMode: [[]],
-  upgradesWithoutSource: [[]],
-  automaticWhileExternal: [["apply"]],
-  claimedTwice: [["/dev/disk/by-id/ata-EXAMPLE_0001", "install.disk"]],
-  mountTwice: [["/srv/data", "disks[0]"]],
-  mountWithoutFilesystem: [[]],
-  fewMembers: [[5, 3, 2]],
-  fewInVdev: [["mirror", 2, 1]],
-  noVdevs: [[]],
-  systemArray: [["system"]],
-  arrayNumber: [["127"]],
-  sparesOnStripe: [[]],
-  luksUndeclared: [["data"]],
-  luksFilesystem: [["data"]],
-  passphraseWithTpm: [[]],
-  unfilledSecret: [[{ reason: "looks like an unfilled variable", hint: "Corium fills in nothing; write the value" }]],
-  sizesCross: [["2TB", "1TB"]],
-  kindOnBus: [["nvme", "mmc"]],
-  unstableDevice: [["/dev/sda"]],
-  diskTemplate: [["{{ serial }}"]],
-  secondNodeAddress: [["wg0"]],
-  nodeAddressLinkLocal: [["fe80::1/64"]],
-  portTwice: [[51820, "wg0"]],
-  addressTwice: [["10.9.0.1/24", "wg0"]],
-  ownKey: [[]],
-  mtuIpv6: [[1000]],
-  inTunnel: [["192.0.2.0/24", ipRangeLabelsForMessages.endpoint("192.0.2.10")]],
-  nodeRefuses: [["10.0.0.0/8", ipRangeLabelsForMessages.serviceCIDR]],
-  rangeTwice: [["10.9.0.0/24", 0]],
-  rangeRepeated: [["10.9.0.2/32"]],
-  manifestBroken: [[7, yamlErrorMessages.tab()]],
-  manifestNoObject: [[2, "kind"]],
-  manifestNoNamespace: [['Deployment "web"', 4]],
-  manifestEmpty: [[]],
-  noFiles: [[]],
-  apiOffWith: [["operatorCA"]],
-  insecureWithCa: [[]],
-  insecureOutside: [[]],
-  caPrivateKey: [[]],
-  caCount: [[2]],
-  caBroken: [[]],
-  caNotCa: [[]],
-  caNoCertSign: [[]],
-  caExpired: [["2026-03-01", "2026-05-01"]],
-  caNotYet: [["2027-03-01", "2026-05-01"]],
-  tokenForm: [["the token is not base64"]],
-  tokenRole: [["controller", "worker"]],
-  tokenServer: [["192.0.2.10", "192.0.2.100"]],
-  tokenExpired: [["2026-03-01", "2026-05-01"]],
-  unlistedVersion: [["v1.20.1+k0s.0"]],
 };
 
 const linkSamples: Samples<typeof networkValidationMessages> = {
@@ -421,17 +320,12 @@ const clusterFileSamples: Samples<typeof clusterFileMessages> = {
   autoPeersNeedIp: [["harbour-2"]],
 };
 
-const callAll = <T extends Catalogue>(catalogue: T, samples: Samples<T>): readonly ValidationProblem[] =>
-  Object.entries(samples).flatMap(([name, calls]) =>
-    (calls as readonly (readonly never[])[]).map((args) => (catalogue[name] as Catalogue[string])(...args)),
-  );
-
 /** A sample of every problem that a document can have, in catalog order. */
 export const sampleProblems: readonly ValidationProblem[] = [
   ...callAll(yamlErrorMessages, decodeSamples),
   ...userDataSampleProblems,
   ...callAll(invalidValueMessages, valueSamples),
-  ...callAll(crossFieldValidationMessages, ruleSamples),
+  ...ruleSampleProblems,
   ...callAll(networkValidationMessages, linkSamples),
   ...networkSampleProblems,
   ...callAll(proxyRegistryTrustMessages, outboundSamples),
