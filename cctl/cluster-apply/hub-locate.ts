@@ -49,7 +49,7 @@ function listRoutesToMachine(
 export function explainMissingRoute({ cluster, record }: Pick<ApplySession, "cluster" | "record">): readonly string[] {
   if (cluster.hub !== undefined)
     return [
-      `away from the site, this computer needs a route to ${cluster.hub.network}, and the hub needs the peers that \`cctl cluster peers\` prints`,
+      `away from the site, this computer needs a route to ${cluster.hub.network}, and the hub needs the peers that \`cctl cluster hub-peers\` prints`,
     ];
   const hadHub = record.get().hubNetwork !== undefined;
   return hadHub ? ["the file no longer has a hub, so you can apply it only on the site's LAN"] : [];

@@ -19,5 +19,5 @@ wireguard:
     peers:
       - publicKey: STD2rTn0C9aHb+DNkcYnXFbNPo2gHX9/sCGGnafboTE= # This is an operator's laptop.
         allowedIPs: [10.200.0.2/32]
-      - publicKey: aVJ0qmtkFBo4tQPAZLTkWcFqFBVc1LHdvAWqxGnYWT0= # `cctl cluster peers` prints this for the ship.
+      - publicKey: aVJ0qmtkFBo4tQPAZLTkWcFqFBVc1LHdvAWqxGnYWT0= # `cctl cluster hub-peers` prints this for the ship.
         allowedIPs: [10.200.7.11/32]

@@ -76,7 +76,7 @@ test("with the hub down, a file works on its own LAN and is refused on another s
   expect(listNamedPins()).toEqual(pins);
 
   hub.visit(undefined);
-  for (const shop of [first, second]) hub.addPeers(await succeed(shop.run("cluster peers")));
+  for (const shop of [first, second]) hub.addPeers(await succeed(shop.run("cluster hub-peers")));
   expect(hub.peers).toEqual(peers);
 });
 
@@ -116,7 +116,7 @@ test("a running site gets and loses its tunnels only with --tunnel", async () =>
   await succeed(shop.run("status"));
 
   shop.file.hub = undefined;
-  await expectRefusal(() => shop.apply("--tunnel"), "only on the site's LAN");
+  expect((await shop.apply("--tunnel")).output).toContain("only on the site's LAN");
   hub.visit(shop);
   expect((await shop.apply()).output).toContain("the file removes the tunnel hub0");
   await succeed(shop.apply("--tunnel"));
@@ -127,7 +127,7 @@ test("a running site gets and loses its tunnels only with --tunnel", async () =>
 test("a store without the site's record finds the machines through the hub", async () => {
   const shop = await openShop();
   await hub.operator.files.remove(`${STORE}/clusters/shop.json`);
-  expect((await succeed(shop.run("cluster peers"))).output).toContain(`PublicKey = ${shop.machines[1].hubKey}`);
+  expect((await succeed(shop.run("cluster hub-peers"))).output).toContain(`PublicKey = ${shop.machines[1].hubKey}`);
   expect((await succeed(shop.apply())).output).toContain("no change");
 });
 

@@ -1,4 +1,4 @@
-/** `cctl cluster peers` prints what the hub must know about a site, also while the hub is down. */
+/** `cctl cluster hub-peers` prints what the hub must know about a site, also while the hub is down. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -12,17 +12,17 @@ import { findReportedTunnel } from "../client/tunnel.ts";
 import { formatHubPeers, listHubPeers } from "../output/hub-peers.ts";
 import type { ClusterRecord } from "../store/cluster-record.ts";
 
-export const clusterPeersCommand: CctlCommand = {
-  words: ["cluster", "peers"],
+export const clusterHubPeersCommand: CctlCommand = {
+  words: ["cluster", "hub-peers"],
   operands: "",
   summary: "Print the machines of a cluster file as WireGuard peers for its hub",
-  example: "cctl cluster peers -f cluster.yaml",
+  example: "cctl cluster hub-peers -f cluster.yaml",
   flags: [requiredClusterFileFlag],
   run: printPeers,
 };
 
 async function printPeers(context: CctlContext, { flags }: ParsedArguments): Promise<Result<number, AppError>> {
-  const path = requireClusterFilePath(clusterPeersCommand, flags);
+  const path = requireClusterFilePath(clusterHubPeersCommand, flags);
   if (!path.ok) return path;
   const file = await readClusterFileNodes(context, path.value);
   if (!file.ok) return file;
