@@ -1,5 +1,6 @@
 /** The `validate`, `schema` and `explain` commands. They run anywhere and use the same code as the node. */
 import { open } from "node:fs/promises";
+import { dirname } from "node:path";
 import type { CliCommandHandler, CommandIo } from "../lib/core/command.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { ParsedDocument } from "../config/load.ts";
@@ -7,9 +8,13 @@ import { isClusterFile } from "../config/cluster/detect.ts";
 import type { ClusterFile } from "../config/cluster/model.ts";
 import { MAX_REPORTED_FINDINGS } from "../config/limit-findings.ts";
 import { yamlErrorMessages } from "../config/messages/decode.ts";
-import { formatFinding, escapeControlCharacters } from "../lib/core/finding.ts";
+import { formatFinding, escapeControlCharacters, hasErrors } from "../lib/core/finding.ts";
 import { checkDocumentOffline } from "./check-document.ts";
+import { checkLocalFiles } from "./check-local-files.ts";
+import { createRealFiles } from "../lib/host/files.ts";
 import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } from "./offline-arguments.ts";
+import { unwrapUserData } from "../config/user-data.ts";
+import { readBinaryStdin } from "../lib/files/read-stdin.ts";
 import { decodeUserText, detectTextEncoding } from "../lib/core/text.ts";
 
 const VALIDATE_SPEC: OfflineCommandSpec = {
@@ -27,7 +32,10 @@ export const validateCommand: CliCommandHandler = async (argv, io) => {
   const { positionals, output } = args;
   const results = [];
   for (const file of positionals)
-    results.push({ file, ...(await loadAndCheckDocument(file, io, checkDocumentOrClusterFile)) });
+    results.push({
+      file,
+      ...(await loadAndCheckDocument(file, io, (...input) => checkWithLocalFiles(file, ...input))),
+    });
   io.out(
     output === "text"
       ? results.map(formatValidationResult).join("")
@@ -35,6 +43,18 @@ export const validateCommand: CliCommandHandler = async (argv, io) => {
   );
   return results.every(({ document, cluster }) => (document ?? cluster) !== undefined) ? 0 : 1;
 };
+
+async function checkWithLocalFiles(
+  path: string,
+  ...[text, options]: Parameters<typeof checkDocumentOffline>
+): Promise<LoadedDocument> {
+  const checked = await checkDocumentOrClusterFile(text, options);
+  const { document, cluster, omitted } = checked;
+  const documents = cluster?.machines.map(({ settings }) => settings) ?? (document === undefined ? [] : [document]);
+  const local = await checkLocalFiles(createRealFiles(), text, documents, path === "-" ? undefined : dirname(path));
+  const findings = [...checked.findings, ...local.map((finding) => ({ ...finding, file: options.file }))];
+  return hasErrors(local) ? { findings, omitted } : { ...checked, findings };
+}
 
 async function checkDocumentOrClusterFile(...args: Parameters<typeof checkDocumentOffline>): Promise<LoadedDocument> {
   if (!isClusterFile(args[0])) return checkDocumentOffline(...args);
@@ -101,9 +121,9 @@ export async function loadAndCheckDocument(
   ) => LoadedDocument | Promise<LoadedDocument> = checkDocumentOffline,
 ): Promise<LoadedDocument> {
   const name = file === "-" ? "standard input" : file;
-  let content: string | Uint8Array;
+  let bytes: Uint8Array;
   try {
-    content = file === "-" ? await io.readStdin() : await readFileCapped(file);
+    bytes = file === "-" ? await readBinaryStdin(io) : await readFileCapped(file);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : "unreadable";
     return {
@@ -111,6 +131,9 @@ export async function loadAndCheckDocument(
       omitted: 0,
     };
   }
+  const plain = unwrapUserData(bytes);
+  if (!plain.ok) return { findings: [{ severity: "error", path: "", ...plain.error, file: name }], omitted: 0 };
+  const content = file === "-" ? decodeUserText(plain.value) : plain.value;
   const options = { file: name, nowMs: Date.now() };
   // UTF-8 and oversized files stay bytes, so that the parser reports invalid bytes and the size.
   if (typeof content === "string" || content.length > MAX_FILE_BYTES || detectTextEncoding(content) === "utf-8")

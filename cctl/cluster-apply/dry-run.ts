@@ -28,7 +28,7 @@ import { explainTunnelRefusal, toTunnelFields } from "./plan-tunnel.ts";
 import type { ReadSecret } from "./secrets.ts";
 import { findMemberOfName, isBeingSetUp } from "./select.ts";
 import type { ApplySession } from "./session.ts";
-import { MISSING_CHART_FILE_HINT } from "../cli/chart-files.ts";
+import { MISSING_CHART_FILE_HINT } from "../../config/messages/addons.ts";
 import { isChartFileName, listChartFiles } from "../../config/chart-files.ts";
 
 interface DryRunOptions extends Pick<ClusterSnapshot, "founder" | "members"> {

@@ -7,6 +7,7 @@ import { mapConcurrently } from "../client/many-nodes.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { longestAddonTimeoutMs, listUnfinishedAddons, type HealthEvaluation, evaluateMachineHealth } from "./health.ts";
 import type { ClusterPlan, PlannedMachine } from "./model.ts";
+import { usesCni } from "../../k0s/pod-network.ts";
 import { type ApplySession, findCurrentClient, interruptedFailure } from "./session.ts";
 
 /** After a change, images may have to be pulled before a node is Ready or an add-on is installed. */
@@ -18,7 +19,7 @@ export async function verifyMachines(session: ApplySession, plan: ClusterPlan): 
   const documents = plan.machines.map(({ document }) => document);
   // Without a worker, or before the operator has installed a CNI, waiting for an add-on's pods would be in vain.
   const canRunPods =
-    documents.some(({ role }) => role !== "controller") && documents.every(({ network }) => network.cni !== "custom");
+    documents.some(({ role }) => role !== "controller") && documents.every((one) => !usesCni(one, "custom"));
   const evaluate = ({ label, document }: PlannedMachine, status: NodeAnswer): HealthEvaluation => {
     const before = initialStatuses.get(label);
     const { problems, warnings } = evaluateMachineHealth(status, { before, document, skip: request.skip });

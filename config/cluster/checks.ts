@@ -10,8 +10,9 @@ import { type DocumentFieldPath, getValueAtPath } from "../path.ts";
 import { K0S_DEFAULT_VRRP_ROUTER_ID } from "../schema/service.ts";
 import type { DocumentProblem } from "../yaml.ts";
 import { hasAutoUnicastPeers } from "./generate.ts";
+import { checkLinkMacAddresses } from "./link-macs.ts";
 import { countMeshAddresses, findMeshInterface } from "./mesh.ts";
-import { getMachineEndpoint, isControllerMachine, listLinkAddresses } from "./model.ts";
+import { findVirtualIp, getMachineEndpoint, isControllerMachine, listLinkAddresses } from "./model.ts";
 import type { ClusterMachine, ClusterMesh, MachineEntry } from "./model.ts";
 import { getTree, getTreeItems, getTreeValue, type Tree } from "./tree.ts";
 
@@ -40,6 +41,7 @@ export function checkMachineList(
       const endpoint = getMachineEndpoint(machine);
       return endpoint && formatNodeAddress({ ...endpoint, host: normalizeIp(endpoint.host.replace(/\.$/, "")) });
     }),
+    ...checkLinkMacAddresses(machines),
     ...checkRoles(machines),
     ...checkVirtualIp(machines),
     ...checkVirtualIpSubnet(machines.filter(isControllerMachine)),
@@ -70,8 +72,8 @@ function checkMachine(machine: MachineEntry): readonly DocumentProblem[] {
 }
 
 /**
- * Reports a static address that several machines get from one place in the file. Machines may still repeat an address
- * in their own documents, because each may use it on a separate network.
+ * Reports a static address that several machines get from one place in the file. findAddressConflicts covers the
+ * addresses that are written twice.
  */
 function checkLinkAddresses(machines: readonly MachineEntry[]): readonly DocumentProblem[] {
   const uses = machines.flatMap((machine) =>
@@ -104,12 +106,6 @@ function checkRoles(machines: readonly MachineEntry[]): readonly DocumentProblem
       : []),
   ];
 }
-
-const findVirtualIp = (machines: readonly MachineEntry[]): string | undefined =>
-  machines
-    .map(({ fields }) => getTreeValue(fields, "ha", "virtualIP"))
-    .find((value) => typeof value === "string")
-    ?.split("/")[0];
 
 function checkVirtualIp(machines: readonly MachineEntry[]): readonly DocumentProblem[] {
   const virtualIp = parseIp(findVirtualIp(machines) ?? "");
@@ -280,8 +276,8 @@ export function checkSharedSettings(machines: readonly ClusterMachine[]): readon
 }
 
 /**
- * A worker needs the pod and service ranges for its proxy exceptions, to choose its address family, and to check its
- * networks for overlaps. A range that is set for the worker is only a warning, because a running node cannot change it.
+ * A worker needs the pod and service ranges in `network` to check its own networks for overlaps. A range that is set
+ * for the worker is only a warning, because a running node cannot change it.
  */
 export function checkWorkerRanges(machines: readonly ClusterMachine[]): readonly DocumentProblem[] {
   const controller = machines.find(isControllerMachine);

@@ -14,7 +14,7 @@ import { clusterFileMessages } from "../messages/cluster-file.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { hubMessages } from "../messages/hub.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import { isMacAddress, normalizeInterfaceMatch } from "../names.ts";
+import { isMacAddress, isUnicastMacAddress } from "../names.ts";
 import { roleSchema } from "../schema/cluster.ts";
 import {
   boundedListSchema,
@@ -57,10 +57,7 @@ function findAddressProblem(value: string): ValidationProblem | undefined {
 
 function findMacProblem(value: string): ValidationProblem | undefined {
   if (!isMacAddress(value)) return clusterFileMessages.mac(value);
-  const mac = normalizeInterfaceMatch(value);
-  // The lowest bit of the first byte marks a multicast or broadcast address.
-  const isGroup = (Number.parseInt(mac.slice(0, 2), 16) & 1) === 1;
-  return isGroup || mac === "00:00:00:00:00:00" ? clusterFileMessages.groupMac(value) : undefined;
+  return isUnicastMacAddress(value) ? undefined : clusterFileMessages.groupMac(value);
 }
 
 const meshSchema = z.strictObject({

@@ -59,6 +59,8 @@ export const DOCUMENT_FINDING_CODES = {
     meaning: "backups are enabled, but there is no public key to encrypt them to",
   },
   "unfilled-secret": { severity: "warning", meaning: "a secret is an unfilled variable or still encrypted" },
+  "unfilled-value": { severity: "warning", meaning: "a value has an unfilled variable or is still encrypted" },
+  "missing-file": { severity: "warning", meaning: "a chart file is not on this computer" },
   "same-disk": { severity: "warning", meaning: "backups are stored on the disk that holds their data" },
   unencrypted: { severity: "warning", meaning: "a setting moves data off an encrypted volume" },
   encoding: { severity: "warning", meaning: "the file is UTF-16, which a node cannot read" },
@@ -78,6 +80,10 @@ export const DOCUMENT_FINDING_CODES = {
   },
   "bucket-in-endpoint": { severity: "warning", meaning: "the S3 endpoint seems to include the name of the bucket" },
   "no-dns": { severity: "warning", meaning: "all links have static addresses, and no DNS server is set" },
+  "generated-mac": {
+    severity: "warning",
+    meaning: "a link uses DHCP with a generated MAC address, so existing reservations do not apply",
+  },
   "off-subnet": {
     severity: "warning",
     meaning: "a router or the virtual IP is outside the subnets of its link, which may be a typo",
@@ -97,6 +103,10 @@ export const DOCUMENT_FINDING_CODES = {
   "controllers-differ": {
     severity: "warning",
     meaning: "a setting that is usually the same on all controllers, or on all machines, differs between them",
+  },
+  "shared-address": {
+    severity: "warning",
+    meaning: "two machines have the same address, which works only on separate networks",
   },
   overruled: { severity: "warning", meaning: "a field has no effect, because another field overrides it" },
 } as const satisfies Readonly<Record<string, { readonly severity: "error" | "warning"; readonly meaning: string }>>;

@@ -7,8 +7,9 @@ import { clearCidrHostBits, isIpv6LinkLocal, normalizeIp, parseCidr, parseIp } f
 import { isFirewallGroup } from "../../config/schema/firewall.ts";
 import { getVirtualIp, kubeletNodeIps } from "../../k0s/addresses.ts";
 import { valueAt } from "../../k0s/merge.ts";
-import { runsKubeRouter } from "../../k0s/pod-network.ts";
+import { runsKubeRouter, usesCni } from "../../k0s/pod-network.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
+import { UPLINK_BRIDGE_GROUP } from "../network.ts";
 import { CONTAINER_NIC_NAME } from "../../lib/core/hardware.ts";
 import { FIREWALL_RULES_FILE, FIREWALL_TABLE, RECOVERY_SET } from "./model.ts";
 import { type IncomingTraffic, listTrafficOfNode, readK0sSpec, resolvePorts } from "./ports.ts";
@@ -25,6 +26,9 @@ export const filtersIncomingTraffic = (rules: string): boolean => rules.includes
 
 /** kube-proxy sets this mark on the packets that it is going to masquerade. */
 const MASQUERADE_MARK = "0x4000";
+
+/** Cilium marks the Ingress and Gateway traffic that it hands to its proxy. A sender cannot set a mark. */
+const TO_CILIUM_PROXY = "meta mark & 0xf00 == 0x200";
 
 const FAMILIES = [
   { version: 4, header: "ip" },
@@ -65,7 +69,7 @@ const accept = (matches: readonly string[]): readonly string[] => matches.map((m
 
 const acceptVirtualInterfaces = (side: "iif" | "oif"): readonly string[] => [
   "# A physical interface has no kind, and so does not match this rule.",
-  `${side}name != "${CONTAINER_NIC_NAME}" meta ${side}kind != { "bond", "vlan", "dsa", "ipoib" } accept`,
+  `${side}name != "${CONTAINER_NIC_NAME}" ${side}group != ${UPLINK_BRIDGE_GROUP} meta ${side}kind != { "bond", "vlan", "dsa", "ipoib" } accept`,
 ];
 
 export function renderFirewall(document: Document): readonly RenderedFile[] {
@@ -233,6 +237,7 @@ function renderFilter(
       "ct state established,related accept",
       "iif lo accept",
       ...accept(matchGroup("pods")),
+      ...(usesCni(document, "custom") ? accept([TO_CILIUM_PROXY]) : []),
       `tcp dport @${RECOVERY_SET} accept`,
       ...listTrafficOfNode(document, spec).flatMap((traffic) =>
         matchTraffic(traffic, document, spec).flatMap((what) => acceptFrom(traffic.from, what)),

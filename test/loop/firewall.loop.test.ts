@@ -11,6 +11,7 @@ import { ok } from "../../lib/core/result.ts";
 import { openApiPortForRecovery, readFirewallStatus } from "../../provision/firewall/load.ts";
 import { FIREWALL_LOADED_FILE, FIREWALL_RULES_FILE } from "../../render/firewall/model.ts";
 import { renderFirewall } from "../../render/firewall/render.ts";
+import { UPLINK_BRIDGE_GROUP } from "../../render/network.ts";
 import { applyConfigPartFiles } from "../../provision/parts/change.ts";
 import { runOnSandboxHost, runProgramOrThrow, startBackgroundProcess } from "../../sandbox/container/process.ts";
 import { until } from "../../sandbox/until.ts";
@@ -169,6 +170,26 @@ testNeeding(NEEDS, "an interface counts as physical if it has no kind or one of 
   expect(await findReachable(hosts.node, target)).toEqual([]);
   expect(await load(rules.replace('"bond"', '"veth"'))).toEqual(ok(undefined));
   expect(await findReachable(hosts.pod, target)).toEqual([]);
+});
+
+testNeeding(NEEDS, "traffic that Cilium marks for its proxy passes, but only with a custom CNI", async () => {
+  // The upper half of the mark holds the proxy's port.
+  const rules = "tcp dport 80 meta mark set 0x3a980200; tcp dport 22 meta mark set 0xa00";
+  await nft(`table ip marks { chain prerouting { type filter hook prerouting priority raw; ${rules}; }; }`);
+  const targets = listTargets("tcp", NODE, [22, 80]);
+  expect(await load(render(`${WITH_FIREWALL}network: { cni: custom }`))).toEqual(ok(undefined));
+  const withCustomCni = await findReachable(hosts.stranger, targets);
+  await nft("delete table ip marks");
+  expect(withCustomCni).toEqual([`tcp ${NODE} 80`]);
+  expect(render(WITH_FIREWALL)).not.toContain("0x200");
+});
+
+testNeeding(NEEDS, "an interface in the group of the document's bridges counts as physical", async () => {
+  expect(await load(render(WITH_OVERLAY))).toEqual(ok(undefined));
+  await runIpCommands(hosts.node, [`link set dev veth-pod group ${UPLINK_BRIDGE_GROUP}`]);
+  const reached = await findReachable(hosts.pod, [`tcp ${OVERLAY} 6443`]);
+  await runIpCommands(hosts.node, ["link set dev veth-pod group 0"]);
+  expect(reached).toEqual([]);
 });
 
 testNeeding(NEEDS, "each source reaches exactly its ports, over IPv4 and IPv6", async () => {
