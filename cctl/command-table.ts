@@ -21,7 +21,7 @@ import { bootloaderUpdateCommand } from "./commands/bootloader.ts";
 import { withClusterFileReminder } from "./client/cluster-file-reminder.ts";
 import { createNodeClient } from "./client/client.ts";
 import { clusterInitCommand } from "./commands/cluster-init.ts";
-import { clusterPeersCommand } from "./commands/cluster-peers.ts";
+import { clusterHubPeersCommand } from "./commands/cluster-hub-peers.ts";
 import { clusterRenderCommand } from "./commands/cluster-write-documents.ts";
 import { diskAddCommand } from "./commands/disk-add.ts";
 import { diskSpaceCommands } from "./commands/disk-space.ts";
@@ -123,7 +123,7 @@ const commands: readonly CctlCommand[] = [
   clusterInitCommand,
   clusterRenderCommand,
   clusterApplyCommand,
-  clusterPeersCommand,
+  clusterHubPeersCommand,
   ...controllerSettingCommands,
   registryPasswordCommand,
   ...overlayKeyCommands,
