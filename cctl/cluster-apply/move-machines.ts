@@ -37,7 +37,7 @@ export async function executeMoves(
       else if (hasErrorCode(result.error, "rolled-back")) run.changes.set(node, "move", "failed and was rolled back");
       else if (result.error.message.includes("nothing was changed")) run.changes.set(node, "move", undefined);
       // The next plan cannot see the new address if it finds the machine through its tunnel.
-      const host = node.machine.address === undefined ? node.move.to : undefined;
+      const host = node.isThroughTunnel === true && node.machine.address === undefined ? node.move.to : undefined;
       return result.ok && host !== undefined ? record.save([[node.machine.name, { host }]]) : result;
     },
   });
