@@ -57,3 +57,12 @@ test("a site is set up on its LAN, and the same file then changes nothing throug
     "https://10.200.7.11:6443 kubernetes",
   ]);
 });
+
+test("nodes in service plan a changed tunnel only with --tunnel", async () => {
+  site.write(NAMES, HEAD.replace("operators:", "mtu: 1380, operators:"));
+  for (const name of NAMES) site.node(name).machine.programs.set("ss", () => "");
+  const refused = await site.apply("--dry-run", connectFrom("office", []));
+  expect(refused).toMatchObject({ status: 1, out: expect.stringContaining("the file changes the tunnel hub0") });
+  const planned = await site.apply("--dry-run --tunnel", connectFrom("office", []));
+  expect(planned).toMatchObject({ status: 0, out: expect.stringContaining("wireguard[hub0].mtu") });
+});
