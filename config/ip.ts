@@ -54,6 +54,14 @@ export function parseCidr(text: string): Cidr | undefined {
 export const cidrsOverlap = (a: Cidr, b: Cidr): boolean =>
   a.ip.family === b.ip.family && a.first <= b.last && b.first <= a.last;
 
+/** Returns true if two CIDRs or addresses have any address in common. Other text overlaps nothing. */
+export function ipRangesOverlap(first: string, second: string): boolean {
+  const [a, b] = [first, second].map((text) =>
+    parseCidr(text.includes("/") ? text : `${text.replace(/%.*/, "")}/${getIpFamily(text) === 4 ? 32 : 128}`),
+  );
+  return a !== undefined && b !== undefined && cidrsOverlap(a, b);
+}
+
 export const cidrContains = (range: Cidr, ip: IpAddress): boolean =>
   range.ip.family === ip.family && range.first <= ip.value && ip.value <= range.last;
 

@@ -1,6 +1,6 @@
 /** Pure planning of an address change: chooses the new address and runs the checks that need no queries. */
 import type { Document } from "../../config/document.ts";
-import { parseIp, getIpFamily, isSameIpAddress } from "../../config/ip.ts";
+import { ipRangesOverlap, parseIp, getIpFamily, isSameIpAddress } from "../../config/ip.ts";
 import { isAllowedNodeAddress } from "../../config/node-addresses.ts";
 import type { FieldChange } from "../../api/wire.ts";
 import { getVirtualIp, isDualStack, overlayNodeAddress } from "../../k0s/addresses.ts";
@@ -13,7 +13,6 @@ import {
   deriveNodeAddresses,
   findRequestedAddress,
   findVrrpLink,
-  ipRangesOverlap,
   selectNodeAddresses,
 } from "../../provision/machine/addresses.ts";
 import {

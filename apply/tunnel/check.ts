@@ -1,7 +1,7 @@
 /** Checks against the running node that a change of tunnels disturbs neither Kubernetes nor the node's own network. */
 import type { TunnelChange } from "../../api/config.ts";
 import type { Document, WireguardSpec } from "../../config/document.ts";
-import { isInAnyRange } from "../../config/ip.ts";
+import { ipRangesOverlap, isInAnyRange } from "../../config/ip.ts";
 import { findWireguardInterface, listRoutedRanges } from "../../diff/tunnels.ts";
 import { urlHostWithoutBrackets } from "../../k0s/access/server.ts";
 import { parseKubeconfigCredentials } from "../../k0s/membership/parse.ts";
@@ -10,7 +10,6 @@ import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { ipRangesOverlap } from "../../provision/machine/addresses.ts";
 import { isPhysicalNic, listGlobalAddresses, listUplinks, type NetworkState } from "../../provision/machine/facts.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { overlayNetdevPath } from "../../wireguard/render.ts";

@@ -1,10 +1,9 @@
 /** Plans the files and the description of an apply that adds, removes or recreates tunnels. */
 import type { TunnelChange } from "../../api/config.ts";
 import type { Document, WireguardSpec } from "../../config/document.ts";
-import { isInAnyRange } from "../../config/ip.ts";
+import { ipRangesOverlap, isInAnyRange } from "../../config/ip.ts";
 import { findWireguardInterface } from "../../diff/tunnels.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { ipRangesOverlap } from "../../provision/machine/addresses.ts";
 import { deriveWireguardPublicKey } from "../../wireguard/key.ts";
 import { generatedWgKeyMarkerPath, overlayPrivateKeyPath, renderOverlayKeyFile } from "../../wireguard/render.ts";
 

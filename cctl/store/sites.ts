@@ -3,9 +3,9 @@
  * and the machines' fingerprints identify one.
  */
 import { API_PORT } from "../../api/wire.ts";
-import { rangesOverlap } from "../../config/cluster/hub-checks.ts";
 import { isInHubNetwork } from "../../config/cluster/hub.ts";
 import type { ClusterFile } from "../../config/cluster/model.ts";
+import { ipRangesOverlap } from "../../config/ip.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ClusterRecord, StoredClusterRecord } from "./cluster-record.ts";
@@ -22,7 +22,7 @@ export const findHeldNetwork = ({ hubNetwork, foundingMachine, machines }: Clust
 
 /** Fails if another site has addresses in this network, as it does when a copied file keeps its `hub.network`. */
 export function requireFreeNetwork(network: string, others: readonly StoredClusterRecord[]): Result<void, AppError> {
-  const holder = others.find(({ record }) => rangesOverlap(network, record.hubNetwork ?? ""));
+  const holder = others.find(({ record }) => ipRangesOverlap(network, record.hubNetwork ?? ""));
   if (holder === undefined) return ok(undefined);
   return fail("other-cluster", `hub.network ${network} overlaps ${holder.record.hubNetwork}, which another site uses`, {
     hint: `give each site its own range; if that site is gone or is this one, delete ${holder.path}`,

@@ -1,5 +1,5 @@
 /** Checks the hub against the machines. The rules for documents compare `hub.network` with pod, service and link ranges. */
-import { cidrsOverlap, parseCidr } from "../ip.ts";
+import { ipRangesOverlap, parseCidr } from "../ip.ts";
 import { clusterFileMessages } from "../messages/cluster-file.ts";
 import { hubMessages } from "../messages/hub.ts";
 import type { DocumentFieldPath } from "../path.ts";
@@ -9,7 +9,6 @@ import { countMeshAddresses } from "./mesh.ts";
 import { type ClusterHub, type ClusterMachine, type ClusterMesh, getMachineEndpoint, HUB_INTERFACE } from "./model.ts";
 import { getTree, getTreeValue } from "./tree.ts";
 
-/** A range that is absent or not an IP range, such as one made from a DNS name, overlaps nothing. */
 type UsedRange = readonly [what: string, range: string | undefined];
 
 export function checkHub(
@@ -39,7 +38,7 @@ export function checkHub(
 function listUsedRanges(machine: ClusterMachine): readonly UsedRange[] {
   const { network, ha, links = [] } = machine.settings;
   return [
-    [`the address of ${machine.name}`, `${getMachineEndpoint(machine)?.host}/32`],
+    [`the address of ${machine.name}`, getMachineEndpoint(machine)?.host],
     [`the pod range ${network.podCIDR}`, network.podCIDR],
     [`the service range ${network.serviceCIDR}`, network.serviceCIDR],
     [`the subnet of the virtual IP ${ha.virtualIP}`, ha.virtualIP],
@@ -48,13 +47,8 @@ function listUsedRanges(machine: ClusterMachine): readonly UsedRange[] {
 }
 
 function findOverlap(path: DocumentFieldPath, text: string, used: readonly UsedRange[]): readonly DocumentProblem[] {
-  const found = used.find(([, other = ""]) => rangesOverlap(text, other));
+  const found = used.find(([, other = ""]) => ipRangesOverlap(text, other));
   return found === undefined ? [] : [{ ...hubMessages.overlap(text, found[0]), path }];
-}
-
-export function rangesOverlap(first: string, second: string): boolean {
-  const [a, b] = [parseCidr(first), parseCidr(second)];
-  return a !== undefined && b !== undefined && cidrsOverlap(a, b);
 }
 
 function checkWrittenInterface(hub: ClusterHub, machine: ClusterMachine): readonly DocumentProblem[] {

@@ -11,14 +11,8 @@ import type { NetworkLink, NetworkState, MachineFacts } from "../machine/facts.t
 import type { PlanningFindingCode } from "../machine/finding-codes.ts";
 import { k0sSupportsRegistryConfig } from "../../render/outbound/render-registries.ts";
 import type { DnsLookupResult } from "../machine/secrets.ts";
-import {
-  getSubnetBounds,
-  ipRangesOverlap,
-  selectNodeAddresses,
-  findVrrpLink,
-  listVrrpLinkCandidates,
-} from "../machine/addresses.ts";
-import { getIpFamily, isSameIpAddress } from "../../config/ip.ts";
+import { getSubnetBounds, selectNodeAddresses, findVrrpLink, listVrrpLinkCandidates } from "../machine/addresses.ts";
+import { ipRangesOverlap, getIpFamily, isSameIpAddress } from "../../config/ip.ts";
 import { findDefaultRoute, listGlobalAddresses, listUplinks } from "../machine/facts.ts";
 import { splitEndpoint } from "../../wireguard/endpoints.ts";
 import { WIREGUARD_DEFAULT_MTU } from "../../wireguard/peers.ts";

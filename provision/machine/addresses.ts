@@ -122,13 +122,6 @@ function pickStableAddress(addresses: readonly LinkAddress[], vip: string | unde
   return candidates.find(({ isTransient }) => isTransient !== true) ?? candidates[0];
 }
 
-/** Returns true if two CIDRs or addresses have any address in common. Different families never overlap. */
-export function ipRangesOverlap(a: string, b: string): boolean {
-  if (getIpFamily(a) !== getIpFamily(b)) return false;
-  const [x, y] = getIpFamily(a) === 4 ? [new Address4(a), new Address4(b)] : [new Address6(a), new Address6(b)];
-  return x.isInSubnet(y as never) || y.isInSubnet(x as never);
-}
-
 /** Returns the first and last address of the subnet that a CIDR address lies in. */
 export function getSubnetBounds(cidr: string): { readonly first: string; readonly last: string } {
   const address = getIpFamily(cidr) === 4 ? new Address4(cidr) : new Address6(cidr);

@@ -1,12 +1,11 @@
 /** Checks that `k0s.patch` does not tie a restored controller to an address of another machine. This file is pure. */
 import type { Document } from "../../config/document.ts";
-import { parseIp, isSameIpAddress } from "../../config/ip.ts";
+import { ipRangesOverlap, parseIp, isSameIpAddress } from "../../config/ip.ts";
 import { getVirtualIp } from "../../k0s/addresses.ts";
 import { formatDocumentPath } from "../../config/path.ts";
 import { listPinnedAddresses } from "../../config/pinned-addresses.ts";
 import type { BackupManifest } from "../../lib/archive/model.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import { ipRangesOverlap } from "../../provision/machine/addresses.ts";
 import type { NetworkState } from "../../provision/machine/facts.ts";
 
 export interface RestoreAddressInput {
