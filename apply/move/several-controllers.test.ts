@@ -40,6 +40,14 @@ describe("a running controller", () => {
     expect(one.naming(OLD_NODE_ADDRESS)).toEqual([]);
   });
 
+  test("is refused if Kubernetes and VRRP use different addresses", async () => {
+    const one = createController(`${HEAD}\nnode: {name: n1, addresses: [192.0.2.0/24]}`);
+    const store = one.service.state().baseline;
+    const baseline = store.get();
+    if (baseline) store.set({ ...baseline, addresses: { ...baseline.addresses, unicastSourceIp: "10.2.0.10" } });
+    expect(errorOf(await one.move())).toContain("10.2.0.10 for VRRP");
+  });
+
   test("is refused while another controller is down, except in a dry run that skips the check", async () => {
     const one = createController();
     one.k0s.controlPlane.silent = ["n3"];

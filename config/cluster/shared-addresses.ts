@@ -1,5 +1,14 @@
 /** Finds IP addresses that a cluster file gives to more than one machine, or to a machine and the virtual IP. */
-import { isInAnyRange, isLinkLocal, isUnicastAddress, normalizeIp, parseIp } from "../ip.ts";
+import {
+  cidrContains,
+  type IpAddress,
+  isInAnyRange,
+  isLinkLocal,
+  isUnicastAddress,
+  normalizeIp,
+  parseCidr,
+  parseIp,
+} from "../ip.ts";
 import { addressMessages } from "../messages/addresses.ts";
 import { clusterFileMessages } from "../messages/cluster-file.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
@@ -29,6 +38,14 @@ export interface AddressConflict {
   readonly uses: readonly Pick<AddressUse, "machine" | "field">[];
 }
 
+/** The IP addresses at which cctl reaches the machines, by their canonical spelling. */
+type ListedHosts = ReadonlyMap<string, IpAddress>;
+
+function containsHost(cidr: string, hosts: ListedHosts): boolean {
+  const subnet = parseCidr(cidr);
+  return subnet !== undefined && [...hosts.values()].some((ip) => cidrContains(subnet, ip));
+}
+
 const toAddress = (value: unknown): string => normalizeIp(String(value).split("/")[0] ?? "");
 
 const findTree = (tree: Tree | undefined, path: DocumentFieldPath): Tree | undefined =>
@@ -51,7 +68,7 @@ function listFieldUses(
 
 function listDocumentUses(
   machine: ClusterMachine,
-  hosts: readonly string[],
+  hosts: ListedHosts,
   mesh: ClusterMesh | undefined,
 ): readonly AddressUse[] {
   const { fields, settings } = machine;
@@ -59,7 +76,7 @@ function listDocumentUses(
     // The machines of a mesh may be at several sites, whose LANs use the same addresses.
     const isUplink = mesh === undefined && getTree(link, "gateway") !== undefined;
     const isOnSharedNetwork = (cidr: string): boolean =>
-      isInAnyRange(settings.node.addresses ?? [], toAddress(cidr)) || hosts.some((host) => isInAnyRange([cidr], host));
+      isInAnyRange(settings.node.addresses ?? [], toAddress(cidr)) || containsHost(cidr, hosts);
     return listFieldUses(
       machine,
       "link",
@@ -82,9 +99,9 @@ function listDocumentUses(
   ];
 }
 
-function listPatchUses(machine: ClusterMachine, hosts: readonly string[]): readonly AddressUse[] {
+function listPatchUses(machine: ClusterMachine, hosts: ListedHosts): readonly AddressUse[] {
   const { k0s, cluster, ha } = machine.settings;
-  const balancers = [cluster.endpoint, ha.virtualIP].map(toAddress).filter((address) => !hosts.includes(address));
+  const balancers = [cluster.endpoint, ha.virtualIP].map(toAddress).filter((address) => !hosts.has(address));
   return listPinnedAddresses(k0s.patch).flatMap(({ field, address, use }) => {
     // All API servers may advertise the address of their load balancer.
     const isBalancer = use === "advertise" && field.includes("api") && balancers.includes(toAddress(address));
@@ -134,7 +151,12 @@ export function findAddressConflicts(
     const address = toAddress(getMachineEndpoint(machine)?.host);
     return { machine, address, kind: "machine", field: ["node", "name"], origin: undefined };
   });
-  const hosts = listed.map(({ address }) => address);
+  const hosts = new Map(
+    listed.flatMap(({ address }) => {
+      const ip = parseIp(address);
+      return ip === undefined ? [] : [[address, ip] as const];
+    }),
+  );
   const uses = [...listed, ...machines.flatMap((machine) => listDocumentUses(machine, hosts, mesh))];
   const virtualIp = toAddress(findVirtualIp(machines));
   const groups = Map.groupBy(uses.filter(mustBeUnique), ({ address }) => address);

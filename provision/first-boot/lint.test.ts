@@ -356,3 +356,8 @@ test("refuses registries on k0s 1.35", () => {
   expect(findingCodes(document, machineFacts({ k0sVersion: "v1.35.8+k0s.1" }))).toContain("k0s-too-old");
   expect(findingCodes(document)).not.toContain("k0s-too-old");
 });
+
+test("refuses a machine without an address in node.addresses", () => {
+  const node = { labels: {}, taints: [], addresses: ["10.7.0.0/24"] };
+  expect(findingCodes(makeDocument({ role: "single", node }))).toEqual(["no-node-address"]);
+});
