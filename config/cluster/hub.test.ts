@@ -18,8 +18,8 @@ const load = (hub: object, more: object = {}): ParsedClusterFile =>
 const listFindings = (hub: object, more?: object): readonly string[] =>
   load(hub, more).findings.map(({ code, path }) => `${code} ${path}`);
 
-function renderController(all: object): Record<string, unknown> {
-  const { cluster, findings } = load({}, { all });
+function renderController(controllers: object): Record<string, unknown> {
+  const { cluster, findings } = load({}, { controllers });
   if (cluster === undefined) throw new Error(JSON.stringify(findings));
   const withTunnels = withHubTunnels(cluster, new Map([["c1", "10.200.7.11"]]));
   const rendered = renderMachineDocuments(withTunnels, { founder: "c1", machines: new Map() });
@@ -37,8 +37,8 @@ test("a machine gets a tunnel that routes only the operators, and no new restric
 
 test("the restrictions that the file sets let the operators in through the tunnel", () => {
   const lan = "192.168.1.0/24";
-  const all = { firewall: { operators: [lan] }, api: { enabled: true, allowFrom: [lan], listen: ["192.168.1.11"] } };
-  expect(renderController(all)).toMatchObject({
+  const block = { firewall: { operators: [lan] }, api: { enabled: true, allowFrom: [lan], listen: ["192.168.1.11"] } };
+  expect(renderController(block)).toMatchObject({
     firewall: { operators: [lan, "10.200.0.0/24"], members: ["192.168.1.11", "192.168.1.12"] },
     api: { allowFrom: [lan, "10.200.0.0/24"], listen: ["192.168.1.11", "10.200.7.11"] },
   });
@@ -64,13 +64,21 @@ test.each([
 });
 
 test.each([
-  ["address", "10.200.7.5/32"],
-  ["address", "10.200.8.5/32"],
   ["privateKey", fakeMeshPublicKey("key")],
   ["nodeAddress", true],
 ])("refuses %s: %p in the tunnel of all machines", (field, value) => {
   const all = { wireguard: [{ name: "hub0", [field]: value }] };
   expect(listFindings({}, { all })).toEqual([`conflict all.wireguard[0].${field}`]);
+});
+
+test("a chosen tunnel address must be in hub.network, and belong to one machine", () => {
+  const block = (address: string): object => ({ wireguard: [{ name: "hub0", address }] });
+  expect(listFindings({}, { workers: block("10.200.7.5/32") })).toEqual([]);
+  expect(listFindings({}, { workers: block("10.200.8.5/32") })).toEqual(["conflict workers.wireguard[0].address"]);
+  expect(listFindings({}, { all: block("10.200.7.5/32") })).toEqual([
+    "conflict all.wireguard[0].address",
+    "shared-address all.wireguard[0].address",
+  ]);
 });
 
 test("refuses a mesh with the tunnel's name", () => {
