@@ -89,3 +89,13 @@ test("arguments that could run other code are not signed, and those of the live 
     "rdinit break systemd.debug_shell LD_PRELOAD corium.verified sysctl.kernel.x",
   );
 });
+
+test.each([
+  ["console=tty0 console=ttyS0,115200 console=ttyS1", "console=tty0 console=ttyS1 corium.document-args"],
+  ["netconsole=@/ console=ttyS0", "netconsole=@/ corium.document-args console=tty0"],
+])("corium.serial=off removes the first serial port from '%s', and is kept by upgrades", (installer, expected) => {
+  const settings = { kernelArgs: ["corium.serial=off"] };
+  const args = withDocumentKernelArgs(installer, settings);
+  expect(args).toBe(`${expected} corium.serial=off`);
+  expect(withDocumentKernelArgs(selectPersistentKernelArguments(args), settings)).toBe(args);
+});

@@ -10,6 +10,7 @@ import {
   type KernelSettings,
   listDocumentKernelArgs,
   listRemovedKernelArgNames,
+  SERIAL_OFF_ARGUMENT,
 } from "../config/kernel-args.ts";
 import { describeKernelArgRefusal } from "../config/messages/host.ts";
 import { type Architecture, ARCHITECTURES, HOST_ARCHITECTURE } from "../lib/core/architecture.ts";
@@ -76,8 +77,18 @@ function keepDefaultConsoles({ installer, document }: SlotArgs): SlotArgs {
   const matches = [...installer, ...document].filter((argument) => argument.includes("console="));
   const areConsolesLost = matches.length > 0 && !matches.some((argument) => argument.startsWith("console="));
   const consoles = defaultConsolesOf(HOST_ARCHITECTURE).split(" ");
-  return { installer, document: areConsolesLost ? [...consoles, ...document] : document };
+  return dropFreedConsole({ installer, document: areConsolesLost ? [...consoles, ...document] : document });
 }
+
+/** Drops the kernel's console on the first serial port if the arguments free that port. */
+function dropFreedConsole(args: SlotArgs): SlotArgs {
+  if (![...args.installer, ...args.document].includes(SERIAL_OFF_ARGUMENT)) return args;
+  const freed = `console=${ARCHITECTURES[HOST_ARCHITECTURE].serialPort}`;
+  const isKept = (argument: string): boolean => argument.split(",")[0] !== freed;
+  return { installer: args.installer.filter(isKept), document: args.document.filter(isKept) };
+}
+
+const composeSlotArgs = (args: SlotArgs): string => formatSlotArgs(keepDefaultConsoles(dropFreedConsole(args)));
 
 /** Lists a slot's arguments without the marker. */
 export const listSlotArgs = (slotArgs: string): readonly string[] =>
@@ -130,7 +141,7 @@ export function listUnsignableKernelArgs(cmdline: string): readonly string[] {
 export function withDocumentKernelArgs(slotArgs: string, settings: KernelSettings): string {
   const removed = listRemovedKernelArgNames(settings);
   const kept = parseSlotArgs(slotArgs).installer.filter((argument) => !removed.includes(getKernelArgName(argument)));
-  return formatSlotArgs(keepDefaultConsoles({ installer: kept, document: listDocumentKernelArgs(settings) }));
+  return composeSlotArgs({ installer: kept, document: listDocumentKernelArgs(settings) });
 }
 
 /**
@@ -143,5 +154,5 @@ export function withRenewalKernelArgs(slotArgs: string, mediaArgs: string): stri
   if (given.every((argument) => installer.includes(argument))) return slotArgs;
   const names = given.map(getKernelArgName);
   const kept = installer.filter((argument) => !names.includes(getKernelArgName(argument)));
-  return formatSlotArgs(keepDefaultConsoles({ installer: [...kept, ...given], document }));
+  return composeSlotArgs({ installer: [...kept, ...given], document });
 }

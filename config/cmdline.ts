@@ -10,6 +10,7 @@ export const KNOWN_KERNEL_ARGUMENTS: readonly string[] = [
   "corium.config.ca",
   "corium.ntp",
   "corium.luks-pcr7",
+  "corium.serial",
   "corium.mode",
   "corium.rescue",
   "corium.verified",

@@ -13,6 +13,9 @@ export const MAX_DOCUMENT_KERNEL_ARGS_LENGTH = 1024;
 const ARGUMENT_SYNTAX = /^\w[\w.-]*(?:(?:\[\d+\])?=[\w.,:;=/+@!^$[\]-]*)?$/;
 const REMOVAL_SYNTAX = /^-\w[\w.-]*(?:\[\d+\])?$/;
 
+/** This argument tells the boot loader and the console to leave the first serial port to another device. */
+export const SERIAL_OFF_ARGUMENT = "corium.serial=off";
+
 export type KernelArgRefusal =
   "syntax" | "root" | "shell" | "systemd" | "dracut" | "environment" | "rollback" | "reserved" | "sysctl" | "secret";
 
@@ -41,6 +44,7 @@ export const getKernelArgName = (argument: string): string => argument.replace(/
 
 /** Returns the reason why an argument must not be on an installed node's command line, or undefined if it may. */
 export function findKernelArgRefusal(argument: string): KernelArgRefusal | undefined {
+  if (argument === SERIAL_OFF_ARGUMENT) return undefined;
   if (!ARGUMENT_SYNTAX.test(argument)) return "syntax";
   const name = getKernelArgName(argument).replace(/\[\d+\]$/, "");
   // A URL often contains a password or a token, and no kernel parameter needs one.

@@ -3,9 +3,8 @@
  * `${x:-y}`, an unset variable in a test is an error that is logged and ignored, `-gt` compares integers, and Debian's
  * signed GRUB has neither `read` nor `eval`.
  */
-import { defaultConsolesOf } from "../boot/slot-args.ts";
 import type { Architecture } from "../lib/core/architecture.ts";
-import { formatTerminalSetup } from "./grub-terminals.ts";
+import { formatDefaultConsoles, formatTerminalSetup } from "./grub-terminals.ts";
 
 /** The kernel arguments for every boot. User arguments come after them and take precedence. */
 const FIXED_ARGS = [
@@ -32,10 +31,9 @@ const RESCUE_ARGS = "corium.rescue=1 systemd.unit=corium-rescue.target";
 export const formatFixedKernelArgs = (): string => FIXED_ARGS.join(" ");
 
 /** Setting a superuser without a password lets the entries boot but locks GRUB's editor and command line. */
-const formatPrologue = (architecture: Architecture): string => `set superusers="corium"
+const PROLOGUE = `set superusers="corium"
 export superusers
 set pager=0
-set consoles="${defaultConsolesOf(architecture)}"
 `;
 
 /** The GRUB modules in the BIOS core image. The signed EFI image has all of them built in except biosdisk. */
@@ -106,7 +104,7 @@ fi`;
  */
 export function renderInstalledGrubConfig(architecture: Architecture, { isVerified } = { isVerified: false }): string {
   return `# Corium: boot loader configuration of an installed disk. The installer writes the same file to every disk.
-${formatPrologue(architecture)}# The menu is hidden until Escape is pressed. Otherwise noise on a serial line could open the editor, which
+${PROLOGUE}# The menu is hidden until Escape is pressed. Otherwise noise on a serial line could open the editor, which
 # waits forever for a password.
 set timeout_style=hidden
 set timeout=2
@@ -184,6 +182,7 @@ function load_slot {
     probe --set=part_root --part-uuid ($disk,gpt$root_number)
     probe --set=part_state --part-uuid ($disk,gpt7)
     probe --set=part_data --part-uuid ($disk,gpt8)
+    ${formatDefaultConsoles(architecture)}
     if regexp 'console=' "$args"; then set consoles=""; fi
     if linux ($disk,gpt$boot_number)/vmlinuz ${formatArgsBeforeConsoles(isVerified)} $consoles corium.mode=disk corium.slot=$1 corium.installation=$installation corium.roothash=$roothash corium.hashoffset=$hashoffset corium.part.esp=$part_esp corium.part.boot=$part_boot corium.part.root=$part_root corium.part.state=$part_state corium.part.data=$part_data $args $rescue; then
       initrd ($disk,gpt$boot_number)/initrd
@@ -293,7 +292,7 @@ export function renderMediaGrubConfig(image: BootMediaImage, verified?: { readon
           installedConfig: "(memdisk)/installed.cfg",
         };
   return `# Corium ${image.version}: boot loader configuration of the boot media.
-${formatPrologue(image.architecture)}set timeout=3
+${PROLOGUE}set timeout=3
 set default=live
 ${findMedia}set medium="$root"
 
@@ -303,6 +302,7 @@ if [ -f ($medium)/corium/config.yaml ]; then
     set args="$args corium.config=medium:/corium/config.yaml"
   fi
 fi
+${formatDefaultConsoles(image.architecture)}
 if regexp '(^| )console=' "$args"; then set consoles=""; fi
 ${formatTerminalSetup(image.architecture)}# The firmware may pass the port's bytes on as keys. Any key stops a visible menu, but a hidden one ignores text.
 if [ -n "$leave_port" ]; then

@@ -103,15 +103,19 @@ describe("consoles", () => {
   });
 
   test.each(["multi-user", "corium-rescue", "emergency", "corium-locked"])(
-    "%s.target leaves the serial port alone if only the screen is named",
+    "%s.target leaves the serial port alone only with corium.serial=off",
     (target) => {
       const types = { ttyS0: 4, ttyAMA0: 32 };
-      expect(generateConsoles("console=tty0", target, types, target === "corium-locked")).toEqual(["tty1"]);
+      const generate = (cmdline: string): readonly string[] =>
+        generateConsoles(cmdline, target, types, target === "corium-locked");
+      expect(generate("corium.serial=off")).toEqual(["tty1"]);
+      expect(generate("console=ttyS0 corium.serial=off console=ttyS1")).toEqual(["tty1", "ttyS1"]);
+      expect(generate("console=tty0")).toContain("ttyS0");
     },
   );
 
   test("on arm64, the console also runs on the firmware's port, and on ttyAMA0 if no port is named", () => {
-    expect(generateConsoles("quiet", "multi-user", { ttyS0: 0, ttyAMA0: 32 })).toEqual(["tty1", "ttyAMA0"]);
+    expect(generateConsoles("console=tty0", "multi-user", { ttyS0: 0, ttyAMA0: 32 })).toEqual(["tty1", "ttyAMA0"]);
     expect(generateConsoles("console=ttyAMA0", "multi-user", {}, false, "tty0 ttyS2")).toContain("ttyS2");
   });
 

@@ -5,6 +5,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { createNodeClient } from "../client/client.ts";
 import { printResponse } from "../client/print-response.ts";
+import { explainTooOld } from "../client/too-old.ts";
 import { formatHardwareReport } from "../output/hardware.ts";
 
 export async function showHardwareReport(
@@ -18,12 +19,13 @@ export async function showHardwareReport(
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   const response = await client.value.get("/v1/hardware");
-  if (!response.ok && response.error.code === "http-404") {
-    return fail("too-old", `${client.value.label} runs an older release that has no hardware report`, {
-      hint: `upgrade the node, or read its kernel log with \`cctl logs ${client.value.name} --kernel\``,
-    });
+  if (!response.ok) {
+    return explainTooOld(
+      response.error,
+      `${client.value.label} runs an older release that has no hardware report`,
+      `upgrade the node, or read its kernel log with \`cctl logs ${client.value.name} --kernel\``,
+    );
   }
-  if (!response.ok) return response;
   printResponse(context, response.value, formatHardwareReport);
   return ok(cctlExitCodes.done);
 }

@@ -17,6 +17,7 @@ import { runHostTool } from "./harness/disk.ts";
 const TIMEOUT_MS = 120_000;
 setDefaultTimeout(2 * TIMEOUT_MS);
 
+const OFF = "corium.serial=off";
 const TEXT = "$GPGLL,4916.45,N,12311.12,W*31";
 /** Escape opens a hidden menu. */
 const BINARY = `${TEXT}\u001b`;
@@ -76,25 +77,25 @@ async function runGrub(boot: Boot): Promise<string> {
   });
 }
 
-test.each(["", "console=tty0 console=ttyS0,115200"])("GRUB uses the port with the arguments '%s'", async (args) => {
+test.each(["", "console=tty0"])("GRUB uses the port with the arguments '%s'", async (args) => {
   expect(await runGrub({ args })).toContain(LAST_MESSAGE);
 });
 
-test("with console=tty0, neither the boot media nor the disk reads or writes the port", async () => {
-  expect(await runGrub({ args: "console=tty0", mediaArgs: "console=tty0", noise: BINARY })).toBe("");
+test("with corium.serial=off, neither the boot media nor the disk reads or writes the port", async () => {
+  expect(await runGrub({ args: OFF, mediaArgs: OFF, noise: BINARY })).toBe("");
 });
 
 test("the disk closes the port that plain boot media have opened", async () => {
-  const output = await runGrub({ args: "console=tty0", mediaArgs: "" });
+  const output = await runGrub({ args: OFF, mediaArgs: "" });
   expect(output).toContain("live system");
   expect(output).not.toContain(LAST_MESSAGE);
 });
 
 test("the slot of a trial boot decides, and an unreadable one is reported on the port", async () => {
-  expect(await runGrub({ args: "console=tty0", isTrial: true })).toContain("failed to read slot B");
+  expect(await runGrub({ args: OFF, isTrial: true })).toContain("failed to read slot B");
 });
 
 test("text does not stop the boot if the firmware redirects its console to the port", async () => {
-  const output = await runGrub({ args: "console=tty0", mediaArgs: "console=tty0", noise: TEXT, firmware: "ovmf" });
+  const output = await runGrub({ args: OFF, mediaArgs: OFF, noise: TEXT, firmware: "ovmf" });
   expect(output).toContain(LAST_MESSAGE);
 });

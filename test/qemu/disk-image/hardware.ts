@@ -39,7 +39,7 @@ export async function checkHardwareReport({ vm, operator, name }: Machine): Prom
 export async function checkSerialPortIsLeftAlone({ vm }: Pick<Machine, "vm">): Promise<void> {
   const { console, shell } = vm;
   await shell.must(`mkdir /run/slot && mount /dev/vda3 /run/slot &&
-    sed -i 's/^args=.*/args=console=tty0 norandmaps/' /run/slot/slot.env && umount /run/slot && sync`);
+    sed -i 's/^args=.*/args=corium.serial=off norandmaps/' /run/slot/slot.env && umount /run/slot && sync`);
   await vm.pause();
   await vm.reset();
   // A receiver's binary messages contain Escape, which would open GRUB's menu.
