@@ -10,6 +10,8 @@ import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmOptions } from "../../sandbox/qemu/options.ts";
 import { findFreePort, startVm, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 import { proxmoxSeedFiles, terraformUserData } from "../support/seeds.ts";
+import { BRIDGE_MACHINE, checkBridgeAndRollback } from "./bridge.ts";
+import { checkHardwareReport, checkSerialPortIsLeftAlone, HARDWARE_QEMU_ARGS } from "./disk-image/hardware.ts";
 import { createQcow2Image, runHostTool } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { markClockSynchronized } from "./harness/inside.ts";
@@ -109,7 +111,15 @@ describe("a disk image whose seed has a static address", () => {
   /** Starts the machine. Its API is forwarded only from the static address. */
   async function powerOn(changes: Partial<VmOptions>): Promise<void> {
     await vm?.stop();
-    vm = await startVm({ ...machine, forwards: [], isIsolated: true, isRebootExit: true, ...changes });
+    vm = await startVm({
+      ...machine,
+      ...BRIDGE_MACHINE,
+      extraArgs: HARDWARE_QEMU_ARGS,
+      forwards: [],
+      isIsolated: true,
+      isRebootExit: true,
+      ...changes,
+    });
     await vm.qmp.monitor(`hostfwd_add net0 tcp:127.0.0.1:${apiPort}-${address}:7443`);
     // GRUB would read what is sent to the shell's port.
     await vm.console.expect(/^phase: /m, TIMEOUT_MS);
@@ -144,6 +154,17 @@ describe("a disk image whose seed has a static address", () => {
     2 * TIMEOUT_MS,
   );
 
+  test("reports its hardware", () => checkHardwareReport({ vm, operator, name }), TIMEOUT_MS);
+
+  test(
+    "takes a bridge on other interfaces and rolls it back",
+    async () => {
+      await checkBridgeAndRollback({ vm, operator, name, document });
+      await expectSeedNetwork();
+    },
+    TIMEOUT_MS,
+  );
+
   test(
     "keeps both without the seed, and after an apply of the same document",
     async () => {
@@ -161,11 +182,13 @@ describe("a disk image whose seed has a static address", () => {
     async () => {
       await operator.must(["reset", name, "--destroy-cluster", "--yes", "--confirm", name], TIMEOUT_MS);
       await vm.waitExit(TIMEOUT_MS);
-      await powerOn({ media: [] });
+      await powerOn({ media: [], isRebootExit: false });
       await claim("after-reset");
       await expectSeedNetwork();
       expect(await vm.shell.must("hostname")).toBe("corium");
     },
     2 * TIMEOUT_MS,
   );
+
+  test("leaves the serial port alone when told to", () => checkSerialPortIsLeftAlone({ vm }), TIMEOUT_MS);
 });
