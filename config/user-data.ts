@@ -5,13 +5,13 @@
 import { loadNodeZlib } from "../lib/core/builtin.ts";
 import { err, ok, type Result } from "../lib/core/result.ts";
 import { decodeUserText } from "../lib/core/text.ts";
+import { MAX_DOCUMENT_BYTES } from "./compose.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { userDataMessages } from "./messages/user-data.ts";
 import { isMultipart, type MimeEntity, parseMimeEntity, splitMimeParts } from "./mime.ts";
 import { documentSchema } from "./schema/root.ts";
 import type { DocumentProblem } from "./yaml.ts";
 
-const MAX_BYTES = 1024 * 1024;
 const MAX_LAYERS = 8;
 /** Parts of other types, such as scripts and Jinja templates, are skipped. */
 const DOCUMENT_PART_TYPE = /^(?:text|application)\/(?:x-)?(?:cloud-config|plain|not-multipart|yaml|gzip|octet-stream)$/;
@@ -25,7 +25,7 @@ interface Budget {
 
 /** Returns the same array if it is not wrapped, or if it is so large that the parser will refuse it. */
 export const unwrapUserData = (bytes: Uint8Array): Unwrapped =>
-  bytes.length > MAX_BYTES ? ok(bytes) : unwrap(bytes, 0, { bytes: MAX_BYTES });
+  bytes.length > MAX_DOCUMENT_BYTES ? ok(bytes) : unwrap(bytes, 0, { bytes: MAX_DOCUMENT_BYTES });
 
 /** Explains text that could not be parsed, if that is because it is still wrapped. The API takes only plain documents. */
 export function explainWrappedText(text: string | Uint8Array): readonly DocumentProblem[] | undefined {
@@ -50,7 +50,7 @@ const isGzip = (bytes: Uint8Array): boolean => bytes[0] === 0x1f && bytes[1] ===
 
 function gunzip(bytes: Uint8Array, budget: Budget): Unwrapped {
   try {
-    const expanded = loadNodeZlib().gunzipSync(bytes, { maxOutputLength: MAX_BYTES });
+    const expanded = loadNodeZlib().gunzipSync(bytes, { maxOutputLength: MAX_DOCUMENT_BYTES });
     budget.bytes -= expanded.length;
     return budget.bytes < 0 ? err(userDataMessages.tooLarge()) : ok(expanded);
   } catch (error) {
