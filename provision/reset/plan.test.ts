@@ -51,6 +51,16 @@ describe("planning a reset", () => {
     expect(planReset(input({ isWipingDisks: true })).mayWipe.ok).toBe(true);
   });
 
+  test("says that a seed's addresses stay, and warns a clone about the original's seed", () => {
+    const mentions = (more: Partial<ResetInput>) =>
+      JSON.stringify(planReset(input(more)))
+        .match(/addresses from the seed|detach the original's/g)
+        ?.join();
+    expect(mentions({})).toBeUndefined();
+    expect(mentions({ hasSeedLinks: true })).toBe("addresses from the seed");
+    expect(mentions({ hasSeedLinks: true, standing: { kind: "clone" } })).toBe("detach the original's");
+  });
+
   test("stops k0s and unmounts everything before k0s reset, and erases the records last", () => {
     expect(ids({})).toEqual(["reset:stop", "reset:unmount", "reset:k0s", "reset:files", "reset:state"]);
     expect(ids({ isWipingDisks: true, owned: [data, vault] })).toEqual([

@@ -32,6 +32,7 @@ export interface ResetInput {
   /** Present if the document has a `volumes` block. */
   readonly volumes?: VolumesBeforeReset | undefined;
   readonly hasLinks?: boolean;
+  readonly hasSeedLinks?: boolean;
   /** The names of the volumes whose passphrase is stored in a file. */
   readonly passphraseVolumes: readonly string[];
   /** Present if the system partitions are encrypted, in which case the next boot formats them. */
@@ -118,6 +119,9 @@ export function planReset(input: ResetInput): ResetPlan {
       ...(input.hasLinks === true && !isClone
         ? ["the network links and their addresses, until the node gets a new document"]
         : []),
+      ...(input.hasSeedLinks === true && !isClone
+        ? [`the addresses from the seed${isKeepingClaim ? "" : ", unless an attached seed has others"}`]
+        : []),
       ...(isWipingDisks ? [] : describeKeptStorage(input)),
       ...volumes.kept,
     ],
@@ -128,6 +132,11 @@ export function planReset(input: ResetInput): ResetPlan {
           `data disk ${describeDiskIdentity(disk)}, which is not connected and is not erased: ${describeDiskUses(disk, input)}`,
       ),
       ...describeLeftInCluster(input),
+      ...(input.hasSeedLinks === true && isClone
+        ? [
+            "any attached seed, which is read again: detach the original's, or this machine takes its name and addresses",
+          ]
+        : []),
     ],
     skipped: [...describeSkipped(input), ...(obstacle === undefined ? [] : [`keeping the claim: ${obstacle}`])],
     mayWipe: checkDisksWipeable(isWipingDisks ? here : [], input.inventory),

@@ -180,12 +180,13 @@ describe("a disk image whose seed has a static address", () => {
   test(
     "is claimed at that address again after a reset, which drops the name",
     async () => {
-      await operator.must(["reset", name, "--destroy-cluster", "--yes", "--confirm", name], TIMEOUT_MS);
+      const plan = await operator.must(["reset", name, "--destroy-cluster", "--yes", "--confirm", name], TIMEOUT_MS);
       await vm.waitExit(TIMEOUT_MS);
       await powerOn({ media: [], isRebootExit: false });
       await claim("after-reset");
       await expectSeedNetwork();
       expect(await vm.shell.must("hostname")).toBe("corium");
+      expect(plan).toContain("the addresses from the seed");
     },
     2 * TIMEOUT_MS,
   );
