@@ -54,7 +54,8 @@ function checkIp(value: string): string | undefined {
 }
 
 function checkIpWithAddress(fields: readonly string[]): string | undefined {
-  const [address = "", peer = "", gateway = "", netmask = "", hostname = "", device = "", method = "", ...rest] = fields;
+  const [address = "", peer = "", gateway = "", netmask = "", hostname = "", device = "", method = "", ...rest] =
+    fields;
   const family = address.startsWith("[") ? 6 : 4;
   const checkAddress = (field: string, what: string): string | undefined =>
     unless(field === "" || getAddressFamily(field) === family, `${what} is not an IPv${family} address`);
@@ -119,7 +120,10 @@ const VALUE_CHECKS: Readonly<Record<NetworkArgName, ValueCheck>> = {
   "net.ifname_policy"(value) {
     const policies = value.split(",");
     if (policies.length > 1 && MAC.test(policies.at(-1) ?? "")) policies.pop();
-    return unless(policies.every((policy) => NAME_POLICY.test(policy)), "a policy is unknown");
+    return unless(
+      policies.every((policy) => NAME_POLICY.test(policy)),
+      "a policy is unknown",
+    );
   },
 };
 

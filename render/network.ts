@@ -33,7 +33,8 @@ export const waitForTimeSyncDropInPath = (unit: string): string =>
  */
 export const getLinkId = ({ match, name }: NetworkLinkSpec): string => match ?? name ?? "";
 
-export const listLinkMembers = ({ bond, bridge }: NetworkLinkSpec): readonly string[] => (bond ?? bridge)?.members ?? [];
+export const listLinkMembers = ({ bond, bridge }: NetworkLinkSpec): readonly string[] =>
+  (bond ?? bridge)?.members ?? [];
 
 type Section = readonly [name: string, ...lines: string[]];
 
@@ -113,7 +114,11 @@ function renderDevice(link: NetworkLinkSpec): readonly RenderedFile[] {
       configFile(pathOf(member, "network"), [
         matchNicSection(member),
         ["Link", "RequiredForOnline=no"],
-        ["Network", `Description=in ${name} (${[bond.mode, ...options, ...macAddressLines(link)].join(", ")})`, `Bond=${name}`],
+        [
+          "Network",
+          `Description=in ${name} (${[bond.mode, ...options, ...macAddressLines(link)].join(", ")})`,
+          `Bond=${name}`,
+        ],
       ]),
     ),
   ];
@@ -136,7 +141,12 @@ function renderNetwork(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): 
   }));
   return configFile(pathOf(id, "network"), [
     link.match === undefined ? ["Match", `Name=${id}`] : matchNicSection(id),
-    ["Link", `RequiredForOnline=${isRequired ? "yes" : "no"}`, ...mtuLines(mtu), ...(link.bridge === undefined ? [] : [`Group=${UPLINK_BRIDGE_GROUP}`])],
+    [
+      "Link",
+      `RequiredForOnline=${isRequired ? "yes" : "no"}`,
+      ...mtuLines(mtu),
+      ...(link.bridge === undefined ? [] : [`Group=${UPLINK_BRIDGE_GROUP}`]),
+    ],
     [
       "Network",
       ...(description.length === 0 ? [] : [`Description=${description.join(", ")}`]),

@@ -2,7 +2,8 @@ import { expect, test } from "bun:test";
 import { parseClusterFile } from "./load.ts";
 
 const [ONE, TWO] = ["52:54:00:00:00:0a", "52:54:00:00:00:0b"];
-const bond = (mac: string): string => `{links: [{name: b, bond: {members: [eno1]}, dhcp4: true, macAddress: "${mac}"}]}`;
+const bond = (mac: string): string =>
+  `{links: [{name: b, bond: {members: [eno1]}, dhcp4: true, macAddress: "${mac}"}]}`;
 
 test.each([
   ["each machine's own MAC address", "{}", bond(ONE), bond(TWO), []],

@@ -14,7 +14,10 @@ export function checkLinkMacAddresses(machines: readonly MachineEntry[]): readon
       const owner = owners.get(mac) ?? name;
       owners.set(mac, owner);
       if (owner !== name && isMacAddress(mac))
-        problems.set(written, { ...networkValidationMessages.sharedMac(owner, name), path: written.origin ?? ["machines"] });
+        problems.set(written, {
+          ...networkValidationMessages.sharedMac(owner, name),
+          path: written.origin ?? ["machines"],
+        });
     }
   }
   return [...problems.values()];

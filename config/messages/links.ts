@@ -32,8 +32,13 @@ export const networkValidationMessages = {
       "set dns.servers, unless the node gets one from another interface or from nameserver= at boot",
     ),
   kindMissing: (): ValidationProblem =>
-    problem("missing", "a link must have one of match, bond, vlan or bridge", "for a physical interface, use e.g. match: eno1"),
-  nameMissing: (): ValidationProblem => problem("missing", "a bond, VLAN or bridge needs a name", "e.g. bond0, vlan7 or br0"),
+    problem(
+      "missing",
+      "a link must have one of match, bond, vlan or bridge",
+      "for a physical interface, use e.g. match: eno1",
+    ),
+  nameMissing: (): ValidationProblem =>
+    problem("missing", "a bond, VLAN or bridge needs a name", "e.g. bond0, vlan7 or br0"),
   membersMissing: (): ValidationProblem =>
     problem("missing", "a bond needs at least one member interface", "e.g. members: [eno1, eno2]"),
   cardName: (): ValidationProblem =>

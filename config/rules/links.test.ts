@@ -24,12 +24,33 @@ testRuleCases([
     '{match: eno1, addresses: ["2001:db8::2/64"], gateway: "2001:db8::"}',
   ),
   links("accepts a gateway together with DHCP", "{match: eno1, dhcp4: true, gateway: 192.0.2.1}"),
-  links("warns about DHCP on a bond without macAddress", "{name: b, bond: {members: [eno1]}, dhcp4: true}", "generated-mac links[0].dhcp4"),
-  links("warns about DHCP on a bridge without macAddress", "{name: b, bridge: {members: [eno1]}, dhcp4: true}", "generated-mac links[0].dhcp4"),
-  links("warns about DHCP on a VLAN of such a bond", `${BOND}, {name: v, vlan: {link: bond0, id: 7}, dhcp4: true}`, "generated-mac links[1].dhcp4"),
+  links(
+    "warns about DHCP on a bond without macAddress",
+    "{name: b, bond: {members: [eno1]}, dhcp4: true}",
+    "generated-mac links[0].dhcp4",
+  ),
+  links(
+    "warns about DHCP on a bridge without macAddress",
+    "{name: b, bridge: {members: [eno1]}, dhcp4: true}",
+    "generated-mac links[0].dhcp4",
+  ),
+  links(
+    "warns about DHCP on a VLAN of such a bond",
+    `${BOND}, {name: v, vlan: {link: bond0, id: 7}, dhcp4: true}`,
+    "generated-mac links[1].dhcp4",
+  ),
   ...["eno1", "01:00:5e:00:00:01", "00:00:00:00:00:00"].map((mac) =>
-    links(`refuses macAddress ${mac}`, `{name: b, bond: {members: [eno1]}, macAddress: "${mac}"}`, "value links[0].macAddress")),
-  links("refuses macAddress on a physical interface", '{match: eno1, macAddress: "52:54:00:00:00:0a"}', "conflict links[0].macAddress"),
+    links(
+      `refuses macAddress ${mac}`,
+      `{name: b, bond: {members: [eno1]}, macAddress: "${mac}"}`,
+      "value links[0].macAddress",
+    ),
+  ),
+  links(
+    "refuses macAddress on a physical interface",
+    '{match: eno1, macAddress: "52:54:00:00:00:0a"}',
+    "conflict links[0].macAddress",
+  ),
   links("refuses dhcpMetric without DHCP", `{${FIXED}, dhcpMetric: 200}`, "conflict links[0].dhcpMetric"),
   links("requires a kind of link", "{dhcp4: true}", "missing links[0].match"),
   links("refuses both match and bond", "{match: eno3, bond: {members: [eno1]}}", "conflict links[0].bond"),

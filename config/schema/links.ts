@@ -9,7 +9,14 @@ import {
 } from "../ip.ts";
 import { networkValidationMessages } from "../messages/links.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import { isDnsName, isSafeInterfaceName, isLinkName, isMacAddress, isUnicastMacAddress, normalizeInterfaceMatch } from "../names.ts";
+import {
+  isDnsName,
+  isSafeInterfaceName,
+  isLinkName,
+  isMacAddress,
+  isUnicastMacAddress,
+  normalizeInterfaceMatch,
+} from "../names.ts";
 import { boundedListSchema, CIDR_CONSTRAINTS, checkedStringSchema, integerRangeSchema } from "./fields.ts";
 
 /**
@@ -251,7 +258,8 @@ const link = z.strictObject({
   mtu: integerRangeSchema(576, 65535)
     .optional()
     .meta({
-      description: "MTU of the link in bytes. Default: 1500, the parent link's MTU for a VLAN, or the lowest MTU of a bridge's members.",
+      description:
+        "MTU of the link in bytes. Default: 1500, the parent link's MTU for a VLAN, or the lowest MTU of a bridge's members.",
       rule: "576 to 65535; at least 1280 with IPv6",
       examples: [9000],
     }),

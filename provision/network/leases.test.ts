@@ -15,7 +15,15 @@ function parse(links: string, more = ""): Document {
   return document;
 }
 
-const nic = (name: string, mac: string): NetworkLink => ({ name, mac, mtu: 1500, isUp: true, hasCarrier: true, isLoopback: false, addresses: [] });
+const nic = (name: string, mac: string): NetworkLink => ({
+  name,
+  mac,
+  mtu: 1500,
+  isUp: true,
+  hasCarrier: true,
+  isLoopback: false,
+  addresses: [],
+});
 const NICS = [nic("eno1", MAC), nic("eno2", OTHER_MAC)];
 
 /** The node's lease is on the link with DHCP in `before`, or else on eno1. eno2 has a second default route. */
@@ -64,9 +72,17 @@ test("refuses to move the lease of a node with a virtual IP", () => {
   expect(isAccepted("", BRIDGE, HA)).toBe(false);
 });
 
+test("refuses the MAC address of an interface that keeps its boot settings", () => {
+  const findings = lintNetworkInterfaces(parse(stacked("bond", OTHER_MAC)), { links: NICS, routes: [] });
+  expect(findings).toMatchObject([{ code: "link-taken", path: "links[0].macAddress" }]);
+});
+
 test("a bridge may have the name of the document's earlier bridge, but not of another program's", () => {
   const lint = (more: Partial<NetworkLink>) =>
-    lintNetworkInterfaces(parse(BRIDGED_BOND), { links: [...NICS, { ...nic("bridge0", MAC), kind: "bridge", ...more }], routes: [] });
+    lintNetworkInterfaces(parse(BRIDGED_BOND), {
+      links: [...NICS, { ...nic("bridge0", MAC), kind: "bridge", ...more }],
+      routes: [],
+    });
   expect(lint({ isUplinkBridge: true })).toEqual([]);
   expect(lint({})).toMatchObject([{ code: "link-taken" }]);
 });

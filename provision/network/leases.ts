@@ -14,17 +14,19 @@ export interface LinksChange {
   readonly network: NetworkState;
 }
 
-const findEntryById = ({ links = [] }: Document, id: string | undefined): NetworkLinkSpec | undefined =>
+type Links = Pick<Document, "links">;
+
+const findEntryById = ({ links = [] }: Links, id: string | undefined): NetworkLinkSpec | undefined =>
   links.find((entry) => getLinkId(entry) === id);
 
 /** Lists an entry's id and those of its members, including the members of a bond in a bridge. */
-const listStackedIds = (document: Document, entry: NetworkLinkSpec): readonly string[] => [
+const listStackedIds = (document: Links, entry: NetworkLinkSpec): readonly string[] => [
   getLinkId(entry),
   ...listLinkMembers(entry).flatMap((id) => [id, ...(findEntryById(document, id)?.bond?.members ?? [])]),
 ];
 
 /** Returns the entry that has a link's addresses: its own, or that of the bond or bridge above it. */
-export function findLinkEntry(document: Document, link: NetworkLink): NetworkLinkSpec | undefined {
+export function findLinkEntry(document: Links, link: NetworkLink): NetworkLinkSpec | undefined {
   const entries = (document.links ?? []).filter((entry) =>
     listStackedIds(document, entry).some((id) => linkMatchesId(link, id)),
   );
@@ -78,20 +80,20 @@ export function findPreferredDhcpLink(
     .some((id) => findEntryById(running, id)?.dhcpMetric !== findEntryById(proposal, id)?.dhcpMetric);
   if (current?.device !== link.name || !isChanged) return undefined;
   const { family } = current;
-  const own =
-    staticEntry ?? listStackedLinks(change, link).flatMap((lower) => findLinkEntry(proposal, lower) ?? [])[0];
+  const own = staticEntry ?? listStackedLinks(change, link).flatMap((lower) => findLinkEntry(proposal, lower) ?? [])[0];
   const metricOf = (entry: NetworkLinkSpec | undefined): number =>
     Math.min(
       entry?.dhcpMetric ?? DEFAULT_DHCP_METRIC,
       entry?.gateway.some((via) => getIpFamily(via) === family) ? DEFAULT_ROUTE_METRIC : Infinity,
     );
+  // A link outside the document may have another metric than DHCP's, for example from ip=.
+  const ownMetric = (own ?? findLinkEntry(running, link)) === undefined ? current.metric : metricOf(own);
   const listed = proposal.links?.find(
-    (entry) => entry !== own && usesDhcp(entry, family) && metricOf(entry) <= metricOf(own),
+    (entry) => entry !== own && usesDhcp(entry, family) && metricOf(entry) <= ownMetric,
   );
   if (listed !== undefined) return getLinkId(listed);
-  if (metricOf(own) < DEFAULT_DHCP_METRIC) return undefined;
   const routed = network.routes
-    .filter((route) => route.destination === "default" && route.family === family)
+    .filter((route) => route.destination === "default" && route.family === family && route.metric <= ownMetric)
     .flatMap(({ device }) => findLinkById(network, device) ?? []);
   return routed.find((other) => other !== link && isPhysicalNic(other) && !findLinkEntry(proposal, other))?.name;
 }

@@ -24,8 +24,8 @@ const interfaceIdsOf = (link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]):
     : [link.match];
 
 /**
- * Checks that each network interface exists and is named only once, and that no new link takes the name of another
- * link.
+ * Checks that each network interface exists and is named only once, and that no new link takes the name or MAC
+ * address of another link.
  */
 export function lintNetworkInterfaces(
   { links = [] }: Pick<Document, "links">,
@@ -59,6 +59,11 @@ export function lintNetworkInterfaces(
     if (network.links.some((other) => other.name === link.name && !isVirtualUplink(other))) {
       const message = `a network interface named '${link.name}' already exists on this machine`;
       findings.push(error("link-taken", `links[${index}].name`, message, "choose another name"));
+    }
+    const owner = link.macAddress === undefined ? undefined : findLinkById({ links: nics }, link.macAddress);
+    if (owner !== undefined && findLinkEntry({ links }, owner) === undefined) {
+      const message = `${owner.name} is not in links, so it would use the same MAC address as ${link.name}`;
+      findings.push(error("link-taken", `links[${index}].macAddress`, message, "use the MAC address of a member"));
     }
   }
   return findings;
@@ -108,7 +113,11 @@ export function lintNodeAddressesKept(change: LinksChange): readonly Finding[] {
     const gatewayEntry = proposal.links?.find(({ gateway }) =>
       gateway.some((via) => getIpFamily(via) === getIpFamily(address)),
     );
-    if (address === chosen && gatewayEntry !== undefined && gatewayEntry !== (staticEntry ?? findLinkEntry(proposal, link))) {
+    if (
+      address === chosen &&
+      gatewayEntry !== undefined &&
+      gatewayEntry !== (staticEntry ?? findLinkEntry(proposal, link))
+    ) {
       const reason = `which k0s chose from the default route; with a gateway on ${getLinkId(gatewayEntry)}, k0s would choose a different address`;
       return refuse(
         reason,

@@ -36,9 +36,7 @@ export function predictNetworkState(
     const link = findLinkById({ links }, name) ?? (entry.match === undefined ? newLink : undefined);
     if (link === undefined) continue;
     const isLeased = (family: 4 | 6): boolean => (family === 4 ? entry.dhcp4 : entry.dhcp6);
-    const members = links.filter(
-      (candidate) => listLinkMembers(entry).some((id) => linkMatchesId(candidate, id)),
-    );
+    const members = links.filter((candidate) => listLinkMembers(entry).some((id) => linkMatchesId(candidate, id)));
     const leases = link.addresses.filter(({ family, isDynamic }) => isDynamic && isLeased(family));
     links = [
       ...links.filter((other) => other !== link && !members.includes(other)),
@@ -49,7 +47,9 @@ export function predictNetworkState(
       device === link.name ? isLeased(family) : members.every((member) => member.name !== device);
     const route = { destination: "default", device: link.name, metric: DEFAULT_ROUTE_METRIC };
     routes = [
-      ...routes.filter(isRouteKept).map((kept) => kept.device === link.name ? { ...kept, metric: entry.dhcpMetric ?? kept.metric } : kept),
+      ...routes
+        .filter(isRouteKept)
+        .map((kept) => (kept.device === link.name ? { ...kept, metric: entry.dhcpMetric ?? kept.metric } : kept)),
       ...entry.gateway.map((gateway) => ({ ...route, gateway, family: getIpFamily(gateway) })),
     ];
   }

@@ -53,9 +53,7 @@ export async function readPreStartHealth(
   const cmdline = await host.files.readText("/proc/cmdline");
   if (!cmdline.ok) return cmdline;
   const isOurs = (link: NetworkLink): boolean =>
-    isPhysicalNic(link) ||
-    isVirtualUplink(link) ||
-    document.wireguard.some(({ name }) => name === link.name);
+    isPhysicalNic(link) || isVirtualUplink(link) || document.wireguard.some(({ name }) => name === link.name);
   const links = network.value.links.filter((link) => isOurs(link) && link.isUp && listGlobalAddresses(link).length > 0);
   const present = links.flatMap((link) => listGlobalAddresses(link).map(({ address }) => address));
   const recorded = state.baseline.get()?.addresses ?? {};

@@ -9,7 +9,8 @@ import type { Vm } from "../../sandbox/qemu/vm.ts";
 const SLOW_MS = 300_000;
 const [MEMBER, FAR] = ["52:54:00:4c:01:01", "52:54:00:4c:01:02"] as const;
 const BRIDGE_MAC = "02:00:00:4c:01:03";
-const DIAGNOSTICS = "ip -d address; nft list ruleset; journalctl -b -n 60 --no-pager -u corium-apid -u systemd-networkd";
+const DIAGNOSTICS =
+  "ip -d address; nft list ruleset; journalctl -b -n 60 --no-pager -u corium-apid -u systemd-networkd";
 
 /** Two extra network interfaces share a hub. One moves into a namespace that acts as the site's network. */
 export const BRIDGE_MACHINE = { extraNicMacs: [MEMBER, FAR] };
@@ -44,7 +45,9 @@ export async function checkBridgeAndRollback({ vm, operator, name, document }: N
   writeFileSync(file, stringify({ ...document, ...SETTINGS }));
   await operator.must(["apply", name, "--file", file, "--yes", "--confirm-within", "1h"], SLOW_MS);
   try {
-    const macs = await run("cat /sys/class/net/bond0/address /sys/class/net/bond0.7/address /sys/class/net/br0/address");
+    const macs = await run(
+      "cat /sys/class/net/bond0/address /sys/class/net/bond0.7/address /sys/class/net/br0/address",
+    );
     expect(macs.split(/\s+/)).toEqual([MEMBER, MEMBER, BRIDGE_MAC]);
     await pingFromSite("198.51.100.2");
 
