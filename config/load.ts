@@ -3,6 +3,7 @@ import { limitFindings } from "./limit-findings.ts";
 import { withDocumentDefaults } from "./defaults.ts";
 import type { Document } from "./document.ts";
 import { collectSecretValues, maskKnownSecrets } from "./known-secrets.ts";
+import { withForeignFormHint } from "./foreign-forms.ts";
 import { reparseFreeFormAsYaml11 } from "./free-form-maps.ts";
 import { DOCUMENT_FINDING_CODES } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
@@ -16,6 +17,7 @@ import { validateAgainstSchema } from "./shape.ts";
 import { findSplitKernelArgs } from "./split-kernel-args.ts";
 import { maskSecretKeysInPath } from "./displayed-keys.ts";
 import { explainEncryptedFile } from "./unfilled-secret.ts";
+import { explainWrappedText } from "./user-data.ts";
 import { decodeYamlDocument, type DecodedYaml, type DocumentProblem, type TextPosition } from "./yaml.ts";
 
 export interface ParseDocumentOptions {
@@ -67,7 +69,8 @@ export function parseDocument(text: string | Uint8Array, options: ParseDocumentO
     return found === undefined ? undefined : decoded.positionOf(found.key ?? found.value);
   };
   if (decoded.root === undefined) {
-    const placed = addPasteArtifactHints(toPositionedFindings(decoded, decoded.problems, options.file), text);
+    const causes = explainWrappedText(text) ?? decoded.problems;
+    const placed = addPasteArtifactHints(toPositionedFindings(decoded, causes, options.file), text);
     return { ...limitFindings(explainEncryptedFile(placed, text)), positionOf };
   }
   const checked = validateAgainstSchema(documentSchema, decoded.root, decoded.places);
@@ -106,10 +109,10 @@ function findEmptyKeyProblems(decoded: DecodedYaml, { nowMs }: ParseDocumentOpti
 const isBlank = ({ root, places }: DecodedYaml, path: DocumentFieldPath): boolean =>
   getValueAtPath(root, path) === null && (places.get(formatDocumentPath(path))?.source ?? "") === "";
 
-/** Drops the warning that a key without a value is ignored, if there is an error at, above or below that key. */
+/** Drops the warning about a missing or unfilled value, if there is an error at, above or below its key. */
 function dropSupersededWarnings(problems: readonly DocumentProblem[]): readonly DocumentProblem[] {
   const isValidAt = createValidityCheck(listErrorPaths(problems));
-  return problems.filter(({ code, path }) => code !== "no-value" || isValidAt(path));
+  return problems.filter(({ code, path }) => (code !== "no-value" && code !== "unfilled-value") || isValidAt(path));
 }
 
 const listErrorPaths = (problems: readonly DocumentProblem[]): readonly DocumentFieldPath[] =>
@@ -141,7 +144,7 @@ function checkRules(
       found.push({ ...problem, path, ...(offsetInValue === undefined ? {} : { offsetInValue }) }),
   };
   for (const rule of VALIDATION_RULES) rule(context);
-  return found;
+  return found.map((problem) => withForeignFormHint(problem, documentSchema, value));
 }
 
 /**

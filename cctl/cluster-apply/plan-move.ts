@@ -12,7 +12,7 @@ import type { NodeChange } from "../engine/rolling-change.ts";
 import type { ApplyPhase, ClusterSnapshot, MovingMachine, PlannedMachine } from "./model.ts";
 
 /** The fields that must change together with the address for the node to stay reachable and to resolve names. */
-const ADDRESS_FIELDS: readonly DocumentFieldPath[] = [["links"], ["dns"], ["api", "listen"]];
+const ADDRESS_FIELDS: readonly DocumentFieldPath[] = [["links"], ["dns"], ["api", "listen"], ["node", "addresses"]];
 
 /** A change of the firewall's members restarts nothing. The ordinary dry run has checked the same rules. */
 const FIREWALL_PLAN = {
@@ -65,7 +65,7 @@ export function openFirewalls(snapshot: ClusterSnapshot): ApplyPhase {
 /** Returns the document for the move, which has none of the file's other changes. */
 function renderMoveDocument(snapshot: ClusterSnapshot, one: PlannedMachine): string {
   const running = admitNewAddresses(snapshot, one);
-  const [before, after] = [running, one.text].map((text): unknown => parse(text));
+  const [before, after] = [running, one.text].map((text): unknown => parse(text, { merge: true }));
   return ADDRESS_FIELDS.reduce((text, path) => {
     const value = getValueAtPath(after, path);
     return value === undefined && getValueAtPath(before, path) === undefined ? text : withField(text, path, value);

@@ -1,5 +1,6 @@
 /** Reads and validates everything that `cctl iso customize` was asked to add. */
 import type { Document } from "../../config/document.ts";
+import { describeNetworkArgProblems } from "../../config/network-args.ts";
 import { secretFilePath } from "../../config/secret-files.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
@@ -21,6 +22,7 @@ export async function readIsoAdditions(
   const kernelArgs = (args.repeated?.get("kernel-arg") ?? []).flatMap((text) => text.match(/\S+/g) ?? []);
   const invalid = validateMediaKernelArgs(kernelArgs);
   if (invalid !== undefined) return err(invalid);
+  for (const warning of describeNetworkArgProblems(kernelArgs.join(" "))) context.io.err(`cctl: warning: ${warning}\n`);
   const file = args.flags.get("config");
   if (file === undefined && (args.repeated?.get("secret") ?? []).length > 0)
     return fail("usage", "--secret needs --config, because a node reads secrets only from next to its document");
@@ -59,7 +61,7 @@ async function readIsoDocument(
   }
   const { document: parsed } = checkDocumentOffline(text, { file, nowMs: context.clock.nowMs() });
   if (parsed === undefined) return fail("document", `${file} is invalid`);
-  if (waitsForRecoveryKey(parsed)) context.io.err(formatRecoveryKeyWarning(parsed));
+  if (waitsForRecoveryKey(parsed)) context.io.err(`cctl: ${formatRecoveryKeyWarning(parsed)}\n`);
   return ok({ file: file === "-" ? "standard input" : file, text, parsed, secrets: secrets.value });
 }
 

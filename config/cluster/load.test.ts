@@ -86,8 +86,8 @@ describe("findings", () => {
       ["4 unknown-key machines[2].document.corium"],
     ],
     [
-      "a merge key",
-      `x-n: &n { labels: {} }\nworkers: { node: { <<: *n } }\n${PAIR}`,
+      "a merge key without a map",
+      `x-n: &n labels\nworkers: { node: { <<: *n } }\n${PAIR}`,
       ["2 unknown-key workers.node.<<"],
     ],
     [
@@ -123,7 +123,7 @@ describe("findings", () => {
     [
       "a static address that each machine sets for a network of its own",
       PAIR + machine("a", "worker", 2, `document: ${STATIC}`) + machine("b", "worker", 3, `document: ${STATIC}`),
-      [],
+      ["5 shared-address machines[3].document.links[0].addresses[0]"],
     ],
     ...(
       [

@@ -423,6 +423,7 @@ type ListedCode =
   | "tpm"
   | "tpm-unusable"
   | "truncated"
+  | "tunnel-conflict"
   | "turn"
   | "uefi-entry"
   | "unanswered"

@@ -176,6 +176,10 @@ export const PLANNING_FINDING_CODES = {
     meaning: "the disk is too small for its intended contents",
     hint: "use a larger disk; the message gives the required size",
   },
+  "small-system-disk": {
+    meaning: "the system disk leaves less than 8 GiB for k0s, container images, logs and upgrades",
+    hint: "use a disk of 16 GiB or more, or mount a data disk at /var/lib/k0s",
+  },
   installed: {
     meaning: "the disk contains a Corium installation",
     hint: "to erase that installation and its data and reinstall, set wipe: true and use --wipe-own",
@@ -267,8 +271,12 @@ export const PLANNING_FINDING_CODES = {
     hint: "list each interface once, and choose an unused name",
   },
   "known-address": {
-    meaning: "a change to links would remove or change the node's address in the cluster",
+    meaning: "a change to links or node.addresses would remove or change the node's address in the cluster",
     hint: "keep that address, or move the node with `cctl cluster move`",
+  },
+  "no-node-address": {
+    meaning: "the machine has no address that matches node.addresses",
+    hint: "assign one in links, or change node.addresses",
   },
   "no-link": {
     meaning: "no network interface was found to hold the virtual IP",

@@ -57,7 +57,7 @@ function overlay(generator: GeneratorState, isNodeAddress: boolean): PlainMap {
     address: chance(generator) ? address : [address, `fd00::${at}/64`],
     ...maybe(generator, "listenPort", () => pickRandom(generator.draw, [0, 10_000 + at])),
     ...maybe(generator, "mtu", () => pickRandom(generator.draw, [1280, 1420, 65535])),
-    ...(isNodeAddress ? { nodeAddress: true } : {}),
+    ...(isNodeAddress ? { nodeAddress: true } : maybe(generator, "hub", () => ({ operators: ["10.7.0.0/24"] }))),
     ...key,
     ...maybe(generator, "peers", () => list(generator, 2, peer)),
   };
@@ -175,7 +175,8 @@ function controlPlane(generator: GeneratorState, role: string | undefined): Plai
 }
 
 const LINKS = [
-  { match: "enp9s0", dhcp4: true, dhcp6: true, optional: true },
+  { match: "enp9s0", dhcp4: true, dhcp6: true, dhcpMetric: 2000, optional: true },
+  { name: "br0", bridge: { members: ["enp6s0"], stp: true }, macAddress: "52:54:00:ab:cd:06" },
   {
     name: "bond0",
     bond: { members: ["enp7s0", "enp8s0"], mode: "802.3ad", lacpRate: "fast", transmitHashPolicy: "layer3+4" },
@@ -303,6 +304,7 @@ export function generateValidDocument(draw: DrawRandomInt): GeneratedDocument {
   };
   const overlays = tree["wireguard"] as PlainMap[] | undefined;
   if (overlays !== undefined && chance(generator)) overlays.push(overlay(generator, true));
+  else if (tree["node"] !== undefined) (tree["node"] as PlainMap)["addresses"] = ["192.0.2.0/24"];
   const handover = (tree["network"] as PlainMap | undefined)?.["handover"];
   if (handover !== undefined) {
     const stack = { name: "cni", files: [{ name: "cni.yaml", content: MANIFESTS[0] }] };

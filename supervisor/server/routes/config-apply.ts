@@ -7,10 +7,11 @@ import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { mergeClusterWideBlocks } from "../../../config/with-blocks.ts";
 import { type Finding, hasErrors } from "../../../lib/core/finding.ts";
 import { MAX_SECRET_BYTES } from "../../../config/secret-files.ts";
-import { err, ok, type Result } from "../../../lib/core/result.ts";
+import { err, type Result } from "../../../lib/core/result.ts";
 import type { ApplyAnswer } from "../../../api/wire.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
+import { toStorableText } from "../storable-text.ts";
 import { describeFirstBootConsequence, explainMissingInstall, previewFirstBoot } from "../first-boot-plan.ts";
 import { matchesIfNoneMatch, parseEntityTags } from "../etag.ts";
 import { jsonResponse, problem, ErrorResponse, refusalToResponse, formatErrorForResponse } from "../problem.ts";
@@ -66,6 +67,10 @@ export const applyRequestBodySchema = z.strictObject({
     description:
       "also give the cluster a shared endpoint: its only controller may add ha and change cluster.endpoint, and a worker switches to the endpoint",
   }),
+  tunnel: z.boolean().optional().meta({
+    description:
+      "also add, remove or recreate WireGuard interfaces that Kubernetes does not run over; requires confirmWithin",
+  }),
   confirmWithin: z
     .string()
     .optional()
@@ -100,6 +105,10 @@ export async function handleApplyConfig(
   }
   if (body.grow !== undefined && body.move !== undefined) {
     return problem(400, "grow and move cannot be used together; move the node first", { reason: "not-together" });
+  }
+  if (body.tunnel === true && (body.grow ?? body.move ?? body.rotate) !== undefined) {
+    const error = "tunnel cannot be used together with grow, move or rotate; change the tunnel in a separate apply";
+    return problem(400, error, { reason: "not-together" });
   }
   const { secrets = {} } = body;
   const refusedSecrets = refuseOversizedBody(body) ?? refuseInvalidSecrets(secrets);
@@ -163,7 +172,9 @@ export async function handleApplyConfig(
     ...(body.rotate === undefined ? {} : { rotate: body.rotate }),
     ...(body.move === undefined ? {} : { move: body.move }),
     ...(body.grow === undefined ? {} : { grow: body.grow }),
+    ...(body.tunnel === true ? { mayChangeTunnels: true } : {}),
     ...(confirmWithinMs === undefined ? {} : { confirmWithinMs }),
+    caller: { address: context.requestContext.address, calledAt: context.requestContext.calledAt },
     requester,
   };
   const outcome = await storeSecretsAndApply(services, isDryRun ? {} : secrets, {
@@ -196,7 +207,7 @@ function resolveDocumentText({ services, body }: RouteContext<ApplyConfigRequest
   if ((document === undefined) === (blocks === undefined)) {
     return err(problem(400, "the request must contain exactly one of document and blocks", { reason: "invalid-body" }));
   }
-  if (blocks === undefined) return ok(document ?? "");
+  if (blocks === undefined) return toStorableText(services.config.parse, document ?? "");
   const currentText = services.state.baseline.get()?.document.text;
   if (currentText === undefined) {
     return err(
