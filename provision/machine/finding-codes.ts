@@ -267,7 +267,7 @@ export const PLANNING_FINDING_CODES = {
     hint: "use one of the available interfaces, or mark the link as optional",
   },
   "link-taken": {
-    meaning: "links refers to one network interface twice, or gives a bond or VLAN the name of an existing interface",
+    meaning: "links refers to one network interface twice, or gives a new link the name or MAC address of another",
     hint: "list each interface once, and choose an unused name",
   },
   "known-address": {
