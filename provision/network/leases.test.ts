@@ -72,6 +72,11 @@ test("refuses to move the lease of a node with a virtual IP", () => {
   expect(isAccepted("", BRIDGE, HA)).toBe(false);
 });
 
+test("refuses the MAC address of an interface that keeps its boot settings", () => {
+  const findings = lintNetworkInterfaces(parse(stacked("bond", OTHER_MAC)), { links: NICS, routes: [] });
+  expect(findings).toMatchObject([{ code: "link-taken", path: "links[0].macAddress" }]);
+});
+
 test("a bridge may have the name of the document's earlier bridge, but not of another program's", () => {
   const lint = (more: Partial<NetworkLink>) =>
     lintNetworkInterfaces(parse(BRIDGED_BOND), {
