@@ -5,6 +5,7 @@ import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { ok } from "../../lib/core/result.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { createLeaseTracker } from "./leases.ts";
 import type { NetbootInterface } from "./model.ts";
 import { type NetbootSite, handleNetbootRequest } from "./serve.ts";
 
@@ -28,6 +29,7 @@ test.each([
     directories: new Map([["amd64", "/pxe"]]),
     network: { name: "eth0" } as NetbootInterface,
     machines: new Map([[mac, { name: "c1", mac }]]),
+    leases: createLeaseTracker(),
     options: { overlayFor: async () => ok(new Uint8Array()), prefersDisk: () => false },
     reportOnce: () => undefined,
   };

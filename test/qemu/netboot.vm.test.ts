@@ -89,7 +89,7 @@ test("installs a machine without a reservation beside ISC dhcpd, which gives it 
   const site = await createTestLan();
   await using _ = { [Symbol.asyncDispose]: () => site.close() };
   const leaseFile = await site.startIscRouter();
-  const machine = `{ name: press-1, role: single, mac: "${MAC}", install: { disk: { type: nvme } } }`;
+  const machine = `{ name: press-1, role: single, mac: "${MAC}", document: { install: { disk: { type: nvme } } } }`;
   writeFileSync(join(site.directory, "cluster.yaml"), `all: { cluster: { name: press } }\nmachines: [${machine}]\n`);
   const options: VmOptions = {
     name: "netboot-dhcpd",
