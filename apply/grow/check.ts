@@ -15,7 +15,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { lintHa } from "../../provision/first-boot/lint.ts";
+import { lintHa } from "../../provision/first-boot/ha-lint.ts";
 import { probeNetwork } from "../../provision/first-boot/probe-network.ts";
 import { findVrrpLink } from "../../provision/machine/addresses.ts";
 import type { NetworkState } from "../../provision/machine/facts.ts";

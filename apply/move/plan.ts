@@ -21,7 +21,7 @@ import {
   type NetworkState,
   listUplinks,
 } from "../../provision/machine/facts.ts";
-import { lintRequestedAddresses } from "../../provision/machine/lint-node-address.ts";
+import { lintRequestedAddresses } from "../../provision/machine/address-lint.ts";
 import { predictNetworkState } from "../../provision/network/predict.ts";
 import { findAddressChosenByK0s } from "../../provision/network/lint.ts";
 import { isSameJson } from "../../lib/core/canonical-json.ts";

@@ -5,7 +5,8 @@ import type { NetworkLink, LinkAddress, MachineFacts } from "../machine/facts.ts
 import { renderK0sConfig } from "../../k0s/render.ts";
 import { makeDocument } from "../../test/support/document-fixture.ts";
 import { findLostNodeAddresses, selectNodeAddresses } from "../machine/addresses.ts";
-import { lintBootstrap, type NetworkConflictProbeResults } from "./lint.ts";
+import { lintBootstrap } from "./lint.ts";
+import type { NetworkConflictProbeResults } from "./probe-model.ts";
 
 const address = (cidr: string, isDynamic = false): LinkAddress => {
   const [ip = "", prefix = "24"] = cidr.split("/");

@@ -12,7 +12,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { findOwnAddressOnLink } from "../machine/addresses.ts";
-import { lintRequestedAddresses } from "../machine/lint-node-address.ts";
+import { lintRequestedAddresses } from "../machine/address-lint.ts";
 import { findStaleConfigArtifacts } from "./earlier/remove.ts";
 import { findDefaultRoute, listGlobalAddresses, isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
 import { readNetwork } from "../network/read.ts";

@@ -13,7 +13,7 @@ import type { StepIntent } from "../../state/model.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
 import type { K0sStep } from "../../k0s/model.ts";
 import type { MachineFacts } from "../machine/facts.ts";
-import type { NetworkConflictProbeResults } from "./lint.ts";
+import type { NetworkConflictProbeResults } from "./probe-model.ts";
 import type { FirstBootNodeStep } from "./model.ts";
 import type { InstalledMountUnit } from "../../render/mount-plan.ts";
 import type { RenderedNodeConfig } from "../../render/node-config.ts";

@@ -10,7 +10,7 @@ import { splitEndpoint } from "../../wireguard/endpoints.ts";
 import { findOwnAddressOnLink, findVrrpLink } from "../machine/addresses.ts";
 import { getVirtualIp } from "../../k0s/addresses.ts";
 import type { NetworkState } from "../machine/facts.ts";
-import type { NetworkConflictProbeResults } from "./lint.ts";
+import type { NetworkConflictProbeResults } from "./probe-model.ts";
 import type { DnsLookupResult } from "../machine/secrets.ts";
 
 /**

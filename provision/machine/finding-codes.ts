@@ -2,6 +2,8 @@
  * The catalogue of finding codes that a node reports during planning, when the document is valid but may not fit this
  * machine. As in config/messages/codes.ts, the codes are a contract: a code never changes its meaning.
  */
+import type { Finding } from "../../lib/core/finding.ts";
+
 export const PLANNING_FINDING_CODES = {
   "disk-not-found": {
     meaning: "no usable disk on this machine matches the document",
@@ -351,3 +353,16 @@ export const PLANNING_FINDING_CODES = {
 } as const satisfies Readonly<Record<string, { readonly meaning: string; readonly hint: string }>>;
 
 export type PlanningFindingCode = keyof typeof PLANNING_FINDING_CODES;
+
+export const planningError = (code: PlanningFindingCode, path: string, message: string, hint?: string): Finding => ({
+  severity: "error",
+  code,
+  path,
+  message,
+  ...(hint === undefined ? {} : { hint }),
+});
+
+export const planningWarning = (code: PlanningFindingCode, path: string, message: string, hint?: string): Finding => ({
+  ...planningError(code, path, message, hint),
+  severity: "warning",
+});

@@ -2,10 +2,10 @@
 import type { Document } from "../../config/document.ts";
 import { listNodeAddressRanges } from "../../config/node-addresses.ts";
 import { isDualStack } from "../../k0s/addresses.ts";
-import { errorFinding, type Finding } from "../../lib/core/finding.ts";
+import type { Finding } from "../../lib/core/finding.ts";
 import { findRequestedAddress, selectNodeAddresses } from "./addresses.ts";
 import { listGlobalAddresses, listUplinks, type NetworkState } from "./facts.ts";
-import type { PlanningFindingCode } from "./finding-codes.ts";
+import { planningError } from "./finding-codes.ts";
 
 /** Refuses a machine that lacks a requested address, because k0s would choose one on another network. */
 export function lintRequestedAddresses(document: Document, network: NetworkState): readonly Finding[] {
@@ -20,7 +20,7 @@ export function lintRequestedAddresses(document: Document, network: NetworkState
       listGlobalAddresses(link, family).map(({ address }) => `${address} (${link.name})`),
     );
     const hint = `assign one in links, or change node.addresses; available addresses: ${available.join(", ") || "none"}`;
-    return [errorFinding<PlanningFindingCode>("no-node-address", "node.addresses", message, hint)];
+    return [planningError("no-node-address", "node.addresses", message, hint)];
   };
   if (findRequestedAddress(document, network, 4) === undefined) return refuse(4);
   return isDualStack(document) && selectNodeAddresses(document, network).secondNodeIp === undefined ? refuse(6) : [];

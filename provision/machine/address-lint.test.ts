@@ -4,7 +4,7 @@ import { getIpFamily } from "../../config/ip.ts";
 import { parseDocument } from "../../config/load.ts";
 import { selectNodeAddresses } from "./addresses.ts";
 import type { NetworkLink, NetworkState } from "./facts.ts";
-import { lintRequestedAddresses } from "./lint-node-address.ts";
+import { lintRequestedAddresses } from "./address-lint.ts";
 
 const DUAL_STACK = "k0s: {patch: {spec: {network: {dualStack: {enabled: true}}}}}";
 
