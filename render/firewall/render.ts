@@ -11,8 +11,10 @@ import { runsKubeRouter, usesCni } from "../../k0s/pod-network.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { UPLINK_BRIDGE_GROUP } from "../network.ts";
 import { CONTAINER_NIC_NAME } from "../../lib/core/hardware.ts";
+import { renderHubChains } from "./hub.ts";
 import { FIREWALL_RULES_FILE, FIREWALL_TABLE, RECOVERY_SET } from "./model.ts";
 import { type IncomingTraffic, listTrafficOfNode, readK0sSpec, resolvePorts } from "./ports.ts";
+import { accept, block, FAMILIES, formatSet, inFamily, matchAddresses } from "./syntax.ts";
 
 type Firewall = NonNullable<Document["firewall"]>;
 
@@ -30,29 +32,6 @@ const MASQUERADE_MARK = "0x4000";
 /** Cilium marks the Ingress and Gateway traffic that it hands to its proxy. A sender cannot set a mark. */
 const TO_CILIUM_PROXY = "meta mark & 0xf00 == 0x200";
 
-const FAMILIES = [
-  { version: 4, header: "ip" },
-  { version: 6, header: "ip6" },
-] as const;
-
-const inFamily = (version: 4 | 6, addresses: readonly string[]): readonly string[] =>
-  addresses.filter((address) => address.includes(":") === (version === 6));
-
-const formatSet = (elements: readonly (string | number)[]): string => `{ ${[...new Set(elements)].join(", ")} }`;
-
-const block = (head: string, lines: readonly string[]): readonly string[] => [
-  `${head} {`,
-  ...lines.map((line) => `  ${line}`),
-  "}",
-];
-
-/** Returns one match for each IP family that has addresses. */
-const matchAddresses = (field: "saddr" | "daddr", addresses: readonly string[]): readonly string[] =>
-  FAMILIES.flatMap(({ version, header }) => {
-    const own = inFamily(version, addresses);
-    return own.length === 0 ? [] : `${header} ${field} ${formatSet(own)}`;
-  });
-
 const matchGroup = (name: string): readonly string[] =>
   FAMILIES.map(({ version, header }) => `${header} saddr @${name}${version}`);
 
@@ -64,8 +43,6 @@ const declareGroup = (name: string, ranges: readonly string[]): readonly string[
       ...(own.length === 0 ? [] : [`elements = ${formatSet(own)}`]),
     ]);
   });
-
-const accept = (matches: readonly string[]): readonly string[] => matches.map((match) => `${match} accept`);
 
 const acceptVirtualInterfaces = (side: "iif" | "oif"): readonly string[] => [
   "# A physical interface has no kind, and so does not match this rule.",
@@ -95,38 +72,6 @@ export function renderFirewall(document: Document): readonly RenderedFile[] {
   ]);
   const content = `# Written by corium from the node's document.\n${DELETE_FIREWALL_TABLE}${table.join("\n")}\n`;
   return [{ path: FIREWALL_RULES_FILE, mode: 0o644, content }];
-}
-
-/**
- * Lets only operators start connections through a hub's interface. The rules match a packet's direction and not its
- * connection's state, so they also end the connections that a site opened before they were loaded.
- */
-function renderHubChains({ wireguard }: Document): readonly string[] {
-  const hubs = wireguard.flatMap(({ name, address, hub }) => (hub === undefined ? [] : { name, address, ...hub }));
-  if (hubs.length === 0) return [];
-  const passOnlyOperators = (side: "iifname" | "oifname"): readonly string[] => [
-    "ct direction reply accept",
-    ...hubs.flatMap(({ name, operators }) =>
-      [...accept(matchAddresses("saddr", operators)), "drop"].map((rule) => `${side} "${name}" ${rule}`),
-    ),
-  ];
-  const ownAddresses = hubs.flatMap(({ address }) => address.map((cidr) => normalizeIp(cidr.split("/")[0] ?? "")));
-  return [
-    ...block("chain hub_incoming", [
-      "type filter hook prerouting priority mangle; policy accept",
-      "# A site pings the hub to check the tunnel's MTU.",
-      ...ownAddresses.map((ip) =>
-        ip.includes(":")
-          ? `ip6 daddr ${ip} icmpv6 type echo-request accept`
-          : `ip daddr ${ip} icmp type echo-request accept`,
-      ),
-      ...passOnlyOperators("iifname"),
-    ]),
-    ...block("chain hub_outgoing", [
-      "type filter hook forward priority filter; policy accept",
-      ...passOnlyOperators("oifname"),
-    ]),
-  ];
 }
 
 /**
