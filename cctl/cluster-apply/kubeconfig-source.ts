@@ -2,6 +2,10 @@
 import { type KubeconfigGrantsAnswer, MAX_KUBECONFIG_LIFETIME_SECONDS } from "../../api/kubeconfigs.ts";
 import type { KubeconfigAnswer } from "../../api/wire.ts";
 import { findDocumentHubAddress } from "../../config/cluster/hub.ts";
+import { getMachineEndpoint } from "../../config/cluster/model.ts";
+import type { Document } from "../../config/document.ts";
+import { isInAnyRange } from "../../config/ip.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
@@ -15,7 +19,8 @@ import { type ApplySession, findCurrentClient } from "./session.ts";
 interface Controller {
   readonly name: string;
   readonly client: NodeClient;
-  readonly hubAddress: string | undefined;
+  /** Replaces the host that the controller names in a kubeconfig. */
+  readonly serverHost: string | undefined;
 }
 
 export interface KubeconfigSource {
@@ -38,6 +43,20 @@ const NO_CONTROLLER = appError("not-in-service", "no controller is in service");
 const noKubeconfigFailure = (cause: AppError): Result<never, AppError> =>
   fail(cause.code, "all machines match the file, but no controller returned a working kubeconfig", { cause });
 
+/**
+ * Returns the host at which cctl reaches a controller whose Kubernetes address is on another network, often one that only
+ * the nodes are attached to. An endpoint takes precedence, and a forwarded port leads only to Corium's API.
+ */
+export function findManagementHost(
+  { node, cluster, k0s }: Document,
+  pin: { readonly address: string },
+): string | undefined {
+  const host = getMachineEndpoint(pin)?.host;
+  const isBound = getValueAtPath(k0s.patch, ["spec", "api", "onlyBindToAddress"]) === true;
+  if (host === undefined || node.addresses === undefined || cluster.endpoint !== undefined || isBound) return undefined;
+  return host === "localhost" || isInAnyRange([...node.addresses, "127.0.0.0/8", "::1"], host) ? undefined : host;
+}
+
 /** Falls back to the emergency key only if every controller that responds runs an older release. */
 export async function findKubeconfigSource(
   session: ApplySession,
@@ -46,7 +65,9 @@ export async function findKubeconfigSource(
   const controllers = machines.filter(isController).map((one) => ({
     name: one.machine.name,
     client: findCurrentClient(session, one),
-    hubAddress: cluster.hub && findDocumentHubAddress(one.document),
+    serverHost: cluster.hub
+      ? findDocumentHubAddress(one.document)
+      : findManagementHost(one.document, findCurrentClient(session, one).pin),
   }));
   const errors: AppError[] = [];
   const older: Controller[] = [];
@@ -66,7 +87,7 @@ export async function issueKubeconfig(
   { controllers, listed }: KubeconfigSource,
 ): Promise<Result<IssuedKubeconfig, AppError>> {
   let cause = NO_CONTROLLER;
-  for (const { name, client, hubAddress } of controllers) {
+  for (const { name, client, serverHost } of controllers) {
     const response =
       listed === undefined
         ? await client.get("/v1/kubeconfig")
@@ -76,7 +97,7 @@ export async function issueKubeconfig(
       continue;
     }
     const { json } = response.value;
-    const answer = hubAddress === undefined ? json : routeKubeconfigThroughTunnel(json, hubAddress);
+    const answer = serverHost === undefined ? json : routeKubeconfigThroughTunnel(json, serverHost);
     const authority = /certificate-authority-data: *([\w+/=]+)/.exec(answer.kubeconfig)?.[1] ?? "";
     const login = findKubeconfigLogin(answer.kubeconfig, authority, clock.nowMs());
     if (login?.status === "usable") return ok({ ...answer, authority, login, client });
