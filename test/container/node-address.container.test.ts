@@ -57,8 +57,9 @@ describeRealLife("a cluster on a second subnet", (step) => {
     const [controller, { shell }, { operator }] = [site.node("c1"), site.node("w1"), site.lab];
     async function expectPodsAdmitted(areAdmitted: boolean): Promise<void> {
       expect((await shell.must("nft list set inet corium pods4")).includes(POD_RANGE)).toBe(areAdmitted);
+      // The pod is on the controller, because the wrong rules also block `kubectl exec` on the worker.
       const probe = "wget -q -T 5 -O /dev/null http://10.7.0.21:10256/livez && echo open || echo closed";
-      const result = await controller.kubectl(["exec", "deployment/w1", "--", "sh", "-c", probe]);
+      const result = await controller.kubectl(["exec", "deployment/c1", "--", "sh", "-c", probe]);
       expect(result.trim()).toBe(areAdmitted ? "open" : "closed");
     }
     for (const name of ["c1", "w1"])
