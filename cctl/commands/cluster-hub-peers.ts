@@ -40,7 +40,7 @@ async function printPeers(context: CctlContext, { flags }: ParsedArguments): Pro
   const missing = machines.flatMap(({ machine: { name } }) => (peers.some((peer) => peer.name === name) ? [] : name));
   if (missing.length === 0) return ok(cctlExitCodes.done);
   return fail("not-all", `no tunnel is known for ${missing.join(", ")}`, {
-    hint: `run this on the site's LAN: cctl cluster apply -f ${shellQuote(path.value)}`,
+    hint: `run this on the site's LAN: cctl cluster apply -f ${shellQuote(path.value)} --tunnel`,
   });
 }
 

@@ -50,7 +50,11 @@ export const yamlErrorMessages = {
       "a file describes one node: remove the --- and everything after it",
     ),
   aliasWithoutAnchor: (): ValidationProblem =>
-    problem("not-yaml", "an alias (*name) refers to an undefined anchor", "quote values that start with *"),
+    problem(
+      "not-yaml",
+      "an alias (*name) refers to an undefined anchor",
+      "define &name above it, or quote values that start with *",
+    ),
   aliasBomb: (): ValidationProblem =>
     problem("not-yaml", "aliases expand to more than 10,000 values", "write the values out instead of using aliases"),
   aliasesTooLarge: (): ValidationProblem =>

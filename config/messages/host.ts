@@ -33,6 +33,7 @@ const KERNEL_ARG_MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/\s/, "put each argument in an entry of its own; a value cannot contain a space"],
   [/^-\w[\w.-]*=/, "to remove an installer argument, write only -NAME, without a value"],
   [/^rd\.driver\.blacklist=/, "to keep a module from loading, use module_blacklist=NAME"],
+  [/^corium[._]serial\b/i, "to free the serial port, write exactly corium.serial=off; otherwise remove the entry"],
   [
     /^corium\.luks-pcr7=/,
     "remove the entry, and give this consent at boot: add --acknowledge-pcr7 to --netboot, or use `cctl iso customize --kernel-arg`",
