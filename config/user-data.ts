@@ -4,7 +4,7 @@
  */
 import { loadNodeZlib } from "../lib/core/builtin.ts";
 import { err, ok, type Result } from "../lib/core/result.ts";
-import { decodeUserText } from "../lib/core/text.ts";
+import { decodeUserText, detectTextEncoding } from "../lib/core/text.ts";
 import { MAX_DOCUMENT_BYTES } from "./compose.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { userDataMessages } from "./messages/user-data.ts";
@@ -42,8 +42,14 @@ function unwrap(bytes: Uint8Array, depth: number, budget: Budget): Unwrapped {
   }
   const decoded = decodeBase64(bytes);
   if (decoded !== undefined) return unwrap(decoded, depth + 1, budget);
-  const entity = parseMimeEntity(Buffer.from(bytes).toString("latin1"));
+  const entity = parseMimeEntity(toMimeText(bytes));
   return isMultipart(entity) ? selectDocumentPart(entity, depth + 1, budget) : ok(bytes);
+}
+
+/** Undoes what an editor, PowerShell or a template may add: UTF-16, a byte order mark and leading blank lines. */
+function toMimeText(bytes: Uint8Array): string {
+  const utf8 = detectTextEncoding(bytes) === "utf-8" ? Buffer.from(bytes) : Buffer.from(decodeUserText(bytes));
+  return utf8.toString("latin1").replace(/^(?:\xef\xbb\xbf)?\s*/, "");
 }
 
 const isGzip = (bytes: Uint8Array): boolean => bytes[0] === 0x1f && bytes[1] === 0x8b;
