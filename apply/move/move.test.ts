@@ -240,6 +240,7 @@ test.each<readonly [string, Refusal]>([
   [`${NEW_NODE_ADDRESS} is already in use`, { prepare: ({ network }) => (network.routers = [NEW_NODE_ADDRESS]) }],
   [`do not assign the address ${OLD_NODE_ADDRESS}`, { address: OLD_NODE_ADDRESS }],
   ["cannot determine the node's address", { links: "links: [{match: eno1}, {match: eno2, dhcp4: true}]" }],
+  ["hint: keep its address in links", { links: "links: []" }],
   ["not in the same IP family", { links: 'links: [{match: eno1, addresses: ["2001:db8::1/64"]}]' }],
   [
     "network.podCIDR",

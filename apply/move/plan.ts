@@ -95,8 +95,14 @@ export function planAddressMove(input: AddressMoveInput): Result<AddressMove | u
     linkAddressOf(selectNodeAddresses(proposal, predicted)) ??
     findAddressChosenByK0s(predicted);
   const target = findAddress(candidates, wanted);
+  if (candidates.length === 0) {
+    return refuseMove(
+      "cannot determine the node's address: the new links give it no static address and keep no DHCP lease",
+      "keep its address in links; to change to DHCP, first apply dhcp4: true alongside the address, then remove the address and move the node",
+    );
+  }
   if (target === undefined) {
-    const available = candidates.map(({ address }) => address).join(", ") || "none known in advance";
+    const available = candidates.map(({ address }) => address).join(", ");
     return refuseMove(
       `${wanted === undefined ? "cannot determine the node's address from these links" : `these links do not assign the address ${wanted}`}; available addresses: ${available}`,
       "choose one with --address; a DHCP lease must already exist, so first apply dhcp4 alongside the old address, then move",
