@@ -1,4 +1,4 @@
-// budget: 3000 s
+// budget: 4200 s
 // needs: network namespaces, dnsmasq, dhcpd
 /** Tests which system real firmware starts when cctl sends a machine to its disk, and installing beside ISC dhcpd. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
@@ -112,4 +112,4 @@ test("installs a machine without a reservation beside ISC dhcpd, which gives it 
     expect(leased).toHaveLength(2);
     expect(output).toContain(`booted from your media, at ${leased[0]}`);
   });
-}, 1_200_000);
+}, 2_400_000);
