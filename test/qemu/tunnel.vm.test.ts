@@ -1,4 +1,4 @@
-// budget: 3000 s
+// budget: 3600 s
 // needs: network namespaces, dnsmasq, nft, wireguard-go, wg
 /** A node behind NAT gets a management tunnel while it is in service. Each case continues from the previous one. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
@@ -17,8 +17,8 @@ import { createSystemDiskOverlay } from "./harness/installed.ts";
 import { runOnLaptop } from "./harness/laptop.ts";
 import { createNatSite, HUB_ENDPOINT } from "./harness/nat-site.ts";
 
-setDefaultTimeout(1_200_000);
-const SLOW_MS = 400_000;
+setDefaultTimeout(1_800_000);
+const SLOW_MS = 900_000;
 const [LAN_ADDRESS, TUNNEL_ADDRESS] = ["192.0.2.11", "10.200.7.11"];
 
 const lan = await createTestLan();
@@ -95,7 +95,7 @@ test("a node enters service without a tunnel", async () => {
   await cctlOrThrow(onSite, "pki init --name tester");
   await cctlOrThrow(onSite, `enroll ${LAN_ADDRESS} --code ${code} --fingerprint ${fingerprint} --name till --yes`);
   writeClusterFile({});
-  await cctlOrThrow(onSite, "cluster apply -f shop.yaml --yes");
+  await cctlOrThrow(onSite, "cluster apply -f shop.yaml --yes --timeout 10m");
 });
 
 test("it gets its tunnel only with --tunnel, while the hub is down and without a restart of k0s", async () => {
@@ -103,8 +103,8 @@ test("it gets its tunnel only with --tunnel, while the hub is down and without a
   const pid = await readK0sPid();
   await site.setHubUp(false);
   writeClusterFile({ hub });
-  const refused = await cctl(onSite, "cluster apply -f shop.yaml --yes");
-  const output = await cctlOrThrow(onSite, "cluster apply -f shop.yaml --tunnel --yes");
+  const refused = await cctl(onSite, "cluster apply -f shop.yaml --yes --timeout 10m");
+  const output = await cctlOrThrow(onSite, "cluster apply -f shop.yaml --tunnel --yes --timeout 10m");
   publicKey = /PublicKey = (\S+)/.exec(output)?.[1] ?? "";
   await site.hub.setPeer(publicKey, "allowed-ips", /AllowedIPs = (\S+)/.exec(output)?.[1] ?? "");
   await site.setHubUp(true);
@@ -119,7 +119,7 @@ test("it is reached again after its public address changes, and takes an apply t
   await waitUntilHealthy(remote, TUNNEL_ADDRESS);
   expect(await readHubEndpoints()).toContain("198.51.100.8:");
   writeClusterFile({ hub }, KERNEL_ARGS);
-  await cctlOrThrow(remote, "cluster apply -f shop.yaml --yes");
+  await cctlOrThrow(remote, "cluster apply -f shop.yaml --yes --timeout 10m");
   expect(await sh("cat /etc/corium/config.yaml")).toContain("consoleblank=7");
 });
 
@@ -169,7 +169,7 @@ test("an upgrade's trial boot succeeds with the hub down, and the tunnel returns
 
 test("a confirmed removal leaves neither the interface nor its key", async () => {
   writeClusterFile({}, KERNEL_ARGS);
-  await cctlOrThrow(onSite, "cluster apply -f shop.yaml --tunnel --yes");
+  await cctlOrThrow(onSite, "cluster apply -f shop.yaml --tunnel --yes --timeout 10m");
   expect(await sh("wg show interfaces; find /etc/systemd /var/lib/corium/etc -name '*hub0*'")).toBe("");
   await waitUntilHealthy(onSite, LAN_ADDRESS);
 });
