@@ -57,7 +57,7 @@ function explainLostRoute({ spec, peer }: CallerRoute, change: CallerChange): st
   const { proposal, caller } = change;
   const { calledAt = "" } = caller;
   const next = findWireguardInterface(proposal, spec.name);
-  if (next === undefined) return "it removes the tunnel";
+  if (next === undefined) return "it removes the tunnel, so apply it from the LAN or through another tunnel";
   const hasCalledAddress = ({ address }: WireguardSpec): boolean =>
     address.some((cidr) => isSameIpAddress(cidr.split("/")[0] ?? "", calledAt));
   if (hasCalledAddress(spec) && !hasCalledAddress(next)) return `it removes the address ${calledAt}`;
