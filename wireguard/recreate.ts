@@ -34,6 +34,8 @@ export async function recreateInterfaces(
     // A boot before the rollback has queued this unit, which would wait forever. k0s no longer requires it.
     const stopped = await host.systemd.stop(overlayWaitUnitName(name));
     if (!stopped.ok) warn(stopped.error.message);
+    // Stopping a running oneshot unit marks it as failed. The reset fails harmlessly if the unit is not loaded.
+    await host.systemd.resetFailed(overlayWaitUnitName(name));
   }
   if (reason === "recovery") {
     const status = await host.systemd.status(NETWORKD_UNIT);

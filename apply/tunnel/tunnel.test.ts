@@ -103,6 +103,15 @@ test("a removal that is rolled back restores the interface with the same key", a
   expect(fake.node(KEY_PATH)).toMatchObject({ mode: 0o640, owner: "root:systemd-network" });
 });
 
+test("a removal stops the unit that waits for the interface, and clears its failed state", async () => {
+  const { apply, fake } = nodeWith(withTunnel());
+  await apply({});
+  expect(fake.calls.filter((call) => call.includes("corium-overlay@hub0"))).toEqual([
+    expect.stringContaining("stop"),
+    expect.stringMatching(/reset-?failed/i),
+  ]);
+});
+
 test("a new MTU recreates the interface with the same key, and so does its rollback", async () => {
   const { apply, decide, fake, network } = nodeWith(withTunnel());
   const answer = await apply(withTunnel({ mtu: 1280 }));
