@@ -11,7 +11,7 @@ import { canonicalJson } from "../lib/core/canonical-json.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
-const PINNED = { renderVersion: 6, fingerprint: "90162f653fdb16b9" };
+const PINNED = { renderVersion: 6, fingerprint: "121120e9d8abb3f6" };
 
 interface Secrets {
   readonly authPass: string;

@@ -45,7 +45,7 @@ export function describeTunnelChange({ name, action }: TunnelChange, proposal: D
   return [
     action === "add" ? `tunnel ${name} is added${key}` : `tunnel ${name} is recreated, and its peers must reconnect`,
     ...listFieldsBlockingTunnel(spec, proposal).map(
-      (field) => `cctl cannot connect through tunnel ${name}, because ${field} has none of its addresses`,
+      (field) => `you cannot connect through tunnel ${name}, because ${field} has none of its addresses`,
     ),
   ];
 }

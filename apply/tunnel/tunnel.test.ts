@@ -175,7 +175,7 @@ test("the plan says if the firewall blocks a new tunnel", async () => {
     (await nodeWith({}).apply({ ...withTunnel(), firewall: { operators } }, { isDryRun: true })).consequences.join(
       "\n",
     );
-  expect(await plan(["192.0.2.0/24"])).toContain("cctl cannot connect through tunnel hub0, because firewall.operators");
+  expect(await plan(["192.0.2.0/24"])).toContain("you cannot connect through tunnel hub0, because firewall.operators");
   expect(await plan(["10.200.0.2"])).not.toContain("cannot connect");
 });
 

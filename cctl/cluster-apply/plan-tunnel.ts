@@ -73,7 +73,7 @@ export function findUncheckedAddress(
   if (listed === recorded || isNamedIn(request.move, machine)) return undefined;
   return planProblem(
     "needs-move",
-    `its address changes from ${recorded} to ${listed}, which cctl cannot check through the tunnel`,
+    `its address changes from ${recorded} to ${listed}, which cannot be checked through the tunnel`,
     `if that is right: ${request.command} --move ${machine.name}`,
   );
 }

@@ -29,7 +29,7 @@ export const hubMessages = {
   carriesKubernetes: (name: string): ValidationProblem =>
     problem(
       "conflict",
-      `Kubernetes cannot run over ${name}, which is the tunnel to the hub`,
+      `${name} is the tunnel to the hub, so Kubernetes cannot run over it`,
       "give the interface for Kubernetes another name",
     ),
 };

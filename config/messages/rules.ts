@@ -59,7 +59,7 @@ export const crossFieldValidationMessages = {
   patchOnWorker: (): ValidationProblem =>
     problem(
       "no-effect",
-      "a worker has no k0s.yaml, so the patch is ignored except for the settings that its firewall, proxy and kubelet need",
+      "a worker has no k0s.yaml, so the patch is ignored except for what its firewall, proxy and kubelet need",
       "move the patch to the controllers' documents",
     ),
   haRole: (role: string): ValidationProblem =>
