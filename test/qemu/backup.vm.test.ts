@@ -15,13 +15,17 @@ import { openSingleVmNode } from "./harness/one-node.ts";
 
 const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-backup-"));
-const copies = { serial: "copies", path: join(directory, "copies.qcow2"), format: "qcow2" } as const;
-await createQcow2Image(copies.path, { sizeMiB: 4096 });
-const blankDisk = (serial: string) => ({ serial, sizeMiB: 512 });
-const first = await openSingleVmNode(image, { name: "backup", disks: [copies, blankDisk("volumes")] });
+/** Creates a blank disk that keeps its data when its VM stops. */
+async function createDisk(serial: string, sizeMiB = 512) {
+  const path = join(directory, `${crypto.randomUUID()}.qcow2`);
+  await createQcow2Image(path, { sizeMiB });
+  return { serial, path, format: "qcow2" } as const;
+}
+const copies = await createDisk("copies", 4096);
+const first = await openSingleVmNode(image, { name: "backup", disks: [copies, await createDisk("volumes")] });
 const second = await openSingleVmNode(image, {
   name: "restored",
-  disks: [blankDisk("k0s"), blankDisk("volumes"), copies],
+  disks: [await createDisk("k0s"), await createDisk("volumes"), copies],
 });
 const { operator, until } = first;
 /** The node that is currently powered on. */
