@@ -81,7 +81,12 @@ describe("docs/examples", () => {
   test.each(names)("%s is valid, with warnings only for features that are not implemented yet", async (name) => {
     const { status, out } = await run(validateCommand, ["--output", "json", join(examplesDirectory, name)]);
     const [report] = JSON.parse(out) as [{ valid: boolean; problems: { code: string }[] }];
-    expect(report).toMatchObject({ valid: true, problems: report.problems.map(() => ({ code: "not-yet" })) });
+    // The reader supplies this example's chart.
+    const expected =
+      name === "25-private-charts.yaml"
+        ? [{ code: "missing-file", path: "addons[0].chart" }]
+        : report.problems.map(() => ({ code: "not-yet" }));
+    expect(report).toMatchObject({ valid: true, problems: expected });
     expect(status).toBe(0);
   });
 

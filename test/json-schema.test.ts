@@ -134,7 +134,7 @@ describe("the JSON Schema", () => {
   test("refuses none of the valid cases", () => {
     const refused = cases
       .filter(({ valid }) => valid)
-      .flatMap(({ name, document }) => errorsOf(parse(document)).map((error) => `${name}: ${error}`));
+      .flatMap(({ name, document }) => errorsOf(parse(document, { merge: true })).map((error) => `${name}: ${error}`));
     expect(refused).toEqual([]);
   });
 

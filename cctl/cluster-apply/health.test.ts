@@ -12,7 +12,7 @@ const statusWith = (failed: readonly string[], more: object = {}) =>
   }) as unknown as NodeAnswer;
 
 function fails(now: NodeAnswer, before: NodeAnswer, { cni = "kuberouter", skip = [] as string[] } = {}): boolean {
-  const document = { network: { cni } } as Document;
+  const document = { network: { cni }, k0s: {} } as Document;
   return evaluateMachineHealth(now, { before, document, skip: new Set(skip) }).problems.length > 0;
 }
 

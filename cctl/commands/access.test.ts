@@ -25,6 +25,7 @@ const fakeController =
   (request: ReceivedRequest): ScriptedResponse => {
     if (request.path === "/v1/health") return { body: { status: "ok" } };
     if (request.path === "/v1/config") return { body: { document, sha256: "", at: "", etag: "" } };
+    if (request.path === "/v1/node") return { body: { overlay: [] } };
     if (request.path === "/v1/kubeconfigs") return { status: 404, body: { error: "not found" } };
     if (request.path.startsWith("/v1/kubeconfig")) {
       const warnings = request.path.includes("server=") ? ["the certificate does not name it"] : [];

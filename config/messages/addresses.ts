@@ -54,7 +54,7 @@ export const addressMessages = {
   sharedInPatch: (address: string, name: string, owner: string): ValidationProblem =>
     problem(
       "conflict",
-      `each controller needs its own address here, but ${describeSharing(address, name, owner)}`,
+      `each controller needs its own address, but ${describeSharing(address, name, owner)}`,
       "remove it; to choose a network, put its subnet in node.addresses under all, and for a load balancer, set cluster.endpoint",
     ),
 };

@@ -12,5 +12,9 @@ describe("secrets", () =>
       registries("real", "${PASS}"),
       "unfilled-secret registries[1].password",
     ],
-    ["ignores a variable in a field that is not secret", registries("real").replace('"u"', '"${USER}"')],
+    [
+      "warns under another code about a variable in a field that is not secret",
+      registries("real").replace('"u"', '"${USER}"'),
+      "unfilled-value registries[0].user",
+    ],
   ]));
