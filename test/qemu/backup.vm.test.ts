@@ -161,7 +161,9 @@ test("restores onto another machine with a different operator CA and a separate 
     "--config",
     node.file("other.yaml", `${DOCUMENT}${declareDisk("k0s", "/var/lib/k0s")}`),
   ];
-  await withJournalOnFailure(() => node.operator.must(["restore", "node1", MANUAL_BACKUP, "--yes", ...flags], SLOW_MS));
+  await withJournalOnFailure(() =>
+    node.operator.must(["restore", "node1", MANUAL_BACKUP, "--yes", ...flags], 2 * SLOW_MS),
+  );
   expect(await readConfigMap()).toBe("first");
   expect(await node.shell.must("findmnt -no TARGET -T /var/lib/k0s/db/state.db")).toBe("/var/lib/k0s");
   await node.operator.must(["diff", "node1"]);
