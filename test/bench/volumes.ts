@@ -33,14 +33,9 @@ const runTask = async (node: ContainerNode, task: string): Promise<TaskMeasureme
 const resetRepository = (node: ContainerNode): Promise<string> =>
   runScript(node, "rm -rf repository cache && cp -a empty repository && sync -f .");
 
-async function createData(
-  node: ContainerNode,
-  files: number,
-  bytesEach: number,
-  kind: "text" | "random" = "text",
-): Promise<void> {
+async function createData(node: ContainerNode, files: number, bytesEach: number): Promise<void> {
   await runScript(node, "rm -rf data/* restored");
-  await runTask(node, `create ${files} ${bytesEach} ${kind}`);
+  await runTask(node, `create ${files} ${bytesEach}`);
   // Files from the last two seconds would count as written during the backup.
   await Promise.all([resetRepository(node), Bun.sleep(2500)]);
 }
@@ -57,9 +52,7 @@ function formatComparison(title: string, corium: TaskMeasurement, bare: readonly
 
 async function* measureTransfers(node: ContainerNode, name: string): AsyncIterable<string> {
   const count = Number.parseInt(name, 10);
-  await (name.endsWith("GiB")
-    ? createData(node, count * 4, 256 * MIB, "random")
-    : createData(node, count, SMALL_FILE_BYTES));
+  await (name.endsWith("GiB") ? createData(node, count * 4, 256 * MIB) : createData(node, count, SMALL_FILE_BYTES));
   yield name;
   const first = await runTask(node, `restic backup ${DATA_DIRECTORY}`);
   const second = await runTask(node, `restic backup ${DATA_DIRECTORY}`);

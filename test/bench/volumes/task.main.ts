@@ -42,11 +42,11 @@ const pathOfFile = (index: number): string => `${DATA_DIRECTORY}/${Math.floor(in
 /** Hexadecimal text compresses to half its size, and no two chunks are equal. */
 const createContent = (bytes: number): string => randomBytes(bytes / 2).toString("hex");
 
-function createFiles(count: number, bytesEach: number, kind: string | undefined): void {
-  const generate = kind === "random" ? randomBytes : createContent;
+function createFiles(count: number, bytesEach: number): void {
   for (let index = 0; index < count; index++) {
     mkdirSync(dirname(pathOfFile(index)), { recursive: true });
-    for (let left = bytesEach; left > 0; left -= MIB) appendFileSync(pathOfFile(index), generate(Math.min(left, MIB)));
+    for (let left = bytesEach; left > 0; left -= MIB)
+      appendFileSync(pathOfFile(index), createContent(Math.min(left, MIB)));
   }
 }
 
@@ -67,7 +67,7 @@ async function backUp(consistency: CopyConsistency, maxPauseMs: number, exec: Ex
 }
 
 const TASKS: Readonly<Record<string, () => unknown>> = {
-  create: () => createFiles(Number(args[0]), Number(args[1]), args[2]),
+  create: () => createFiles(Number(args[0]), Number(args[1])),
   restic() {
     const variables = Object.entries(env).map((entry) => entry.join("="));
     const argv = ["env", ...variables, "restic", "--quiet", `--repo=${repository.location}`, ...args];
