@@ -29,7 +29,7 @@ export function replaceUrlHost(url: string, host: string): string {
 }
 
 /** The node's warnings are dropped, because they concern the server that is replaced. */
-export function routeKubeconfigThroughTunnel<T extends KubeconfigAnswer>(answer: T, host: string): T {
+export function buildTunnelKubeconfig<T extends KubeconfigAnswer>(answer: T, host: string): T {
   const server = replaceUrlHost(answer.server, host);
   const document = parseDocument(answer.kubeconfig);
   document.setIn(["clusters", 0, "cluster", "server"], server);

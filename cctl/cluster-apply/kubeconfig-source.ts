@@ -11,7 +11,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
 import { isUnknownRoute } from "../client/too-old.ts";
-import { routeKubeconfigThroughTunnel } from "../client/tunnel.ts";
+import { buildTunnelKubeconfig } from "../client/tunnel.ts";
 import { type KubeconfigLogin, findKubeconfigLogin } from "./kubeconfig-credentials.ts";
 import { type ClusterPlan, isController } from "./model.ts";
 import { type ApplySession, findCurrentClient } from "./session.ts";
@@ -97,7 +97,7 @@ export async function issueKubeconfig(
       continue;
     }
     const { json } = response.value;
-    const answer = serverHost === undefined ? json : routeKubeconfigThroughTunnel(json, serverHost);
+    const answer = serverHost === undefined ? json : buildTunnelKubeconfig(json, serverHost);
     const authority = /certificate-authority-data: *([\w+/=]+)/.exec(answer.kubeconfig)?.[1] ?? "";
     const login = findKubeconfigLogin(answer.kubeconfig, authority, clock.nowMs());
     if (login?.status === "usable") return ok({ ...answer, authority, login, client });

@@ -14,7 +14,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
 import { isUnknownRoute } from "../client/too-old.ts";
-import { findTunnelInUse, routeKubeconfigThroughTunnel } from "../client/tunnel.ts";
+import { findTunnelInUse, buildTunnelKubeconfig } from "../client/tunnel.ts";
 import { EMERGENCY_KEY, formatFallbackWarning } from "../output/kubeconfig-grants.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readCertificateLedger } from "../store/revocation-ledger.ts";
@@ -54,7 +54,7 @@ export async function requestKubeconfig(
   const status = await client.get("/v1/node", { isQuiet: true });
   const host = status.ok ? findTunnelInUse(status.value.json, client.pin.address) : undefined;
   if (host === undefined) return response;
-  const json = routeKubeconfigThroughTunnel(response.value.json, host);
+  const json = buildTunnelKubeconfig(response.value.json, host);
   return ok({ ...response.value, json, body: JSON.stringify(json) });
 }
 

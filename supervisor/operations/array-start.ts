@@ -28,6 +28,7 @@ import { examineStoppedArray, isRaidAssemblyRunning, isArrayStopped } from "../n
 import type { DiskReplaceDependencies } from "./disk-replace.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { mapMountedArrays } from "../../lib/block/array-mapping.ts";
+import { isAtOrBelow } from "../../lib/core/paths.ts";
 
 export interface ArrayStartService {
   /** Lists the stopped arrays without changing anything. */
@@ -163,7 +164,7 @@ async function startDependentUnits({ systemd }: Host, document: Document, name: 
     ({ mountPoint }) => mountPoint ?? [],
   );
   const mountPoints = listDocumentMountPoints(document).filter((point) =>
-    arrayMountPoints.some((top) => `${point}/`.startsWith(`${top}/`)),
+    arrayMountPoints.some((top) => isAtOrBelow(point, top)),
   );
   const units = mountPoints.map((point) => `${escapeSystemdPath(point)}.mount`);
   if (mountPoints.some(overlapsK0sDirectory)) units.push(`${k0sUnitNameOf(document)}.service`);

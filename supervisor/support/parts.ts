@@ -13,6 +13,7 @@ import {
   type SupportArchiveDependencies,
 } from "./model.ts";
 import { redactDocumentForSupport, redactK0sConfigForSupport } from "./redact.ts";
+import { isAtOrBelow } from "../../lib/core/paths.ts";
 
 const TOOL_TIMEOUT_MS = 10_000;
 const JOURNAL_LINES = 10_000;
@@ -100,7 +101,7 @@ export function listDatabaseSupportParts({
 
 const isPrivate = (path: string): boolean =>
   path === K0S_JOIN_TOKEN_PATH ||
-  [WIREGUARD_KEY_DIRECTORY.path, K0S_MANIFESTS_DIR].some((directory) => `${path}/`.startsWith(`${directory}/`));
+  [WIREGUARD_KEY_DIRECTORY.path, K0S_MANIFESTS_DIR].some((directory) => isAtOrBelow(path, directory));
 
 /**
  * Returns the rendered files as they are on the node, including manual changes. Keys, the join token and manifests are
