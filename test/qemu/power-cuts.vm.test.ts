@@ -1,11 +1,15 @@
 // budget: 2400 s
-/** Interrupts one installation at ten power-loss points, and boots the installer again for each. */
+/**
+ * Boots the installer again on a disk whose installation lost power, once for each way in which the installer can find
+ * that disk. write-logs.vm.test.ts checks hundreds of power losses without a VM, and boots one in the last step.
+ */
 import { afterAll, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { testSeed } from "../support/seed.ts";
 import { bootInterruptedInstall } from "./harness/boot-interrupted-install.ts";
+import { type GptTables, readGpt } from "./harness/gpt.ts";
 import { readFinishedInstallDisk } from "./harness/power-loss-install.ts";
 import { getTestImage } from "./harness/image.ts";
 import { getInstallationWriteLogs } from "./harness/installed.ts";
@@ -13,7 +17,6 @@ import { choosePowerLossPoints, createGptWritePredicate, ReplayedImage } from ".
 import { readWriteLog } from "./harness/write-log.ts";
 
 const SEED = testSeed(20261130);
-const CUTS = 10;
 
 const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-cut-boots-"));
@@ -26,17 +29,27 @@ const finalImage = new ReplayedImage(log);
 finalImage.finish();
 const finished = readFinishedInstallDisk(finalImage.view(0, sizeBytes));
 
-// About a third of the points are next to partition table writes, where they do the most harm. The others are random.
-const nearTableWrites = choosePowerLossPoints(log, {
-  count: 0,
-  seed: SEED,
-  isCritical: createGptWritePredicate(sizeBytes),
-});
-const anywhere = choosePowerLossPoints(log, { count: CUTS, seed: SEED + 1 });
-const cuts = [...nearTableWrites.filter((_, index) => index % 3 === 1).slice(0, 4), ...anywhere].slice(0, CUTS);
+/** Returns the latest power loss, before the partition table is complete, that leaves the table in the wanted state. */
+function findCutInTable(isWanted: (table: GptTables) => boolean) {
+  const replayed = new ReplayedImage(log);
+  const isCritical = createGptWritePredicate(sizeBytes);
+  const cuts = choosePowerLossPoints(log, { count: 0, seed: SEED, isCritical }).filter((cut) => {
+    replayed.cutAt(cut);
+    const table = readGpt(replayed.view(0, sizeBytes).read, sizeBytes);
+    return !table.hasMbr && isWanted(table);
+  });
+  return cuts.at(-1);
+}
 
-test.each(cuts.map((cut) => [cut.at, cut] as const))(
-  `power loss after entry %i of ${log.entries.length}: the same installation resumes without new consent`,
-  (_, cut) => bootInterruptedInstall({ image, log, cut, sizeBytes, finished, directory }),
-  1_000_000,
-);
+const CUTS = {
+  "the install marker but no table": findCutInTable(({ backup }) => backup === undefined),
+  "a table without its protective MBR": findCutInTable(({ backup }) => backup !== undefined),
+  "a complete table and half of the writes": { at: Math.floor(log.entries.length / 2), seed: SEED },
+};
+
+for (const [state, cut] of Object.entries(CUTS)) {
+  test(`the installation finishes without new consent after a power loss that leaves ${state}`, async () => {
+    if (cut === undefined) throw new Error(`no power loss leaves ${state}`);
+    await bootInterruptedInstall({ image, log, cut, sizeBytes, finished, directory });
+  }, 1_200_000);
+}

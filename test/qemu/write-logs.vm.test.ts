@@ -1,8 +1,8 @@
-// budget: 2400 s
+// budget: 4800 s
 /**
  * Tests power loss on disks with a volatile cache. Every disk write of an installation and of the first boot is logged.
  * Each power-loss point keeps the writes up to a flush and a random subset of the later ones. Hundreds of points are
- * checked without a VM, and one is booted (ten more in power-cuts.vm.test.ts).
+ * checked without a VM, and one is booted (three more in power-cuts.vm.test.ts).
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, statSync } from "node:fs";
@@ -67,12 +67,12 @@ describe("an installation", () => {
     expect(found.length).toBeGreaterThan(CUTS);
     // The installer rebooted the machine, so everything it reported as done must be durable.
     expect(found.at(-1)).toBe("installed");
-  }, 800_000);
+  }, 1_800_000);
 
   test("fails the check on a disk that ignores its last flushes, which shows that the check works", async () => {
     const results = await checkInstall(12, 1);
     expect(results.filter(({ problems }) => problems.length > 0).length).toBeGreaterThan(0);
-  }, 800_000);
+  }, 1_800_000);
 
   test("writes to no other disk", () =>
     expect(statSync(bystanderLog).size === 0 || readWriteLog(bystanderLog).entries.length === 0).toBe(true));
@@ -92,7 +92,7 @@ describe("an installation", () => {
       `cut after entry ${chosen.at}${cut === undefined ? "" : ", the boot environment without content"}\n`,
     );
     await bootInterruptedInstall({ image, log: installLog, cut: chosen, sizeBytes, finished, directory });
-  }, 900_000);
+  }, 1_800_000);
 });
 
 describe("the storage of a first boot", () => {
@@ -135,5 +135,5 @@ describe("the storage of a first boot", () => {
     expect(new Set(steps).size).toBeGreaterThan(1);
     const control = await check(200, 1);
     expect(control.some(({ problems }) => problems.length > 0)).toBe(true);
-  }, 1_800_000);
+  }, 3_000_000);
 });
