@@ -1,8 +1,14 @@
 /** Adds items to one node repeatedly: once undisturbed, and then with a power loss during each addition. */
 import type { Operation } from "../../../api/records.ts";
+import { waitForK0s } from "./k0s-after-boot.ts";
 import { choosePowerLossMoments } from "./power-loss-moments.ts";
 import type { SingleVmNode } from "./one-node.ts";
 import { expectNoPingLoss } from "./pings.ts";
+
+/** By default, power is cut at the start, in the middle and near the end. CORIUM_ALL_CUTS=1 cuts it in every tenth. */
+export const GROWTH_POWER_LOSSES = choosePowerLossMoments().filter(
+  ({ number }) => process.env["CORIUM_ALL_CUTS"] === "1" || [0, 4, 7].includes(number),
+);
 
 export interface GrowthScenario {
   readonly name: string;
@@ -27,43 +33,40 @@ export async function runGrowthWithPowerLosses(node: SingleVmNode, scenario: Gro
     });
 
   await node.switchOn(scenario.document);
-  const first = await scenario.prepare(node, 0);
-  let durationMs = 0;
-  await addUndisturbed(0, async () => {
-    const startedMs = performance.now();
-    await first();
-    durationMs = performance.now() - startedMs;
-  });
-  // cctl shows a plan before the operation starts and exits when it ends, so the operation is the last part of the
-  // measured time.
-  const { createdAtMs = 0, endedAtMs = 0 } = (await newest()) ?? {};
+  await addUndisturbed(0, await scenario.prepare(node, 0));
+  const { createdAtMs, endedAtMs = createdAtMs } = await node.until("the first operation", newest);
 
   const cutTimings = [];
-  for (const [before, { share }] of choosePowerLossMoments().entries()) {
+  for (const [before, { share }] of GROWTH_POWER_LOSSES.entries()) {
     const number = before + 1;
-    const [add, earlier] = [await scenario.prepare(node, number), await newest()];
+    const add = await scenario.prepare(node, number);
+    const earlier = await node.until("the previous operation", newest);
     await node.shell.must("sync", 120_000);
     const following = add().catch(() => undefined);
-    await Bun.sleep(Math.max(0, durationMs - (endedAtMs - createdAtMs) * (1 - share)));
+    // cctl plans first, which takes a varying time, so the moment is counted from the start of the operation.
+    await node.until("the operation has started", async () => {
+      const last = await newest();
+      return last !== undefined && last.id !== earlier.id;
+    });
+    await Bun.sleep((endedAtMs - createdAtMs) * share);
     const cutAtMs = Date.now();
     await node.cut();
     await node.switchOn();
+    await waitForK0s(node);
     await following;
     const finished = await node.until("the operation is over", async () => {
       const last = await newest();
       return last?.endedAtMs !== undefined && last;
     });
-    const hasStarted = finished.id !== earlier?.id;
-    const isAdded = hasStarted && (await scenario.validate(node, number, finished));
-    const when = hasStarted ? ((finished.endedAtMs ?? 0) > cutAtMs ? "during" : "after") : "before";
+    if (finished.id === earlier.id) throw new Error("the node has forgotten the interrupted operation");
+    const isAdded = await scenario.validate(node, number, finished);
+    const when = (finished.endedAtMs ?? 0) > cutAtMs ? "during" : "after";
     cutTimings.push(when);
-    process.stdout.write(
-      `cut ${when} the operation${hasStarted ? `: ${finished.phase}, ${finished.steps.length} steps` : ""}\n`,
-    );
+    process.stdout.write(`cut ${when} the operation: ${finished.phase}, ${finished.steps.length} steps\n`);
     await addUndisturbed(number, isAdded ? undefined : add);
     const diff = await node.operator.must(["diff", "node1", "--output", "json"], 300_000);
     if (!diff.includes("in-sync")) throw new Error(diff);
   }
-  // A single power loss may miss the operation, but if all ten miss, nothing was tested.
-  if (cutTimings.length > 1 && !cutTimings.includes("during")) throw new Error("no cut fell into an operation");
+  // A single power loss may miss the operation, but if all miss, nothing was tested.
+  if (!cutTimings.includes("during")) throw new Error("no cut fell into an operation");
 }

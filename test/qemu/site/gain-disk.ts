@@ -1,13 +1,12 @@
 /** A growth scenario in which a node gains data disks and keeps the data on its existing ones. */
 import { expect } from "bun:test";
-import type { GrowthScenario } from "../harness/power-loss-growth.ts";
-import { choosePowerLossMoments } from "../harness/power-loss-moments.ts";
+import { GROWTH_POWER_LOSSES, type GrowthScenario } from "../harness/power-loss-growth.ts";
 import { renderFakePodScript } from "../harness/pings.ts";
 
 const SLOW_MS = 300_000;
 
 /** The disk serials: one for the first boot, one that is added undisturbed, and one for each power loss. */
-export const SERIALS = Array.from({ length: choosePowerLossMoments().length + 2 }, (_, at) => `data${at}`);
+export const SERIALS = Array.from({ length: GROWTH_POWER_LOSSES.length + 2 }, (_, at) => `data${at}`);
 const upTo = (number: number): readonly string[] => SERIALS.slice(0, number + 2);
 
 const documentWith = (names: readonly string[]): string => `role: single

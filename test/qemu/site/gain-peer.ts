@@ -1,5 +1,5 @@
 /** A growth scenario in which a WireGuard hub gains peers. */
-import type { GrowthScenario } from "../harness/power-loss-growth.ts";
+import { GROWTH_POWER_LOSSES, type GrowthScenario } from "../harness/power-loss-growth.ts";
 import {
   renderHubDocument,
   expectHubPeers,
@@ -12,7 +12,7 @@ import {
 
 /** This peer exists from the first boot and carries the ping traffic. */
 const FIRST_PEER = createHubPeer(2);
-const ADDED_PEERS = Array.from({ length: 11 }, (_, at) => createHubPeer(10 + at));
+const ADDED_PEERS = Array.from({ length: GROWTH_POWER_LOSSES.length + 1 }, (_, at) => createHubPeer(10 + at));
 const upTo = (number: number): readonly HubPeer[] => [FIRST_PEER, ...ADDED_PEERS.slice(0, number + 1)];
 
 /** The scenario for `runGrowthWithPowerLosses`: each step applies and confirms one more peer. */
