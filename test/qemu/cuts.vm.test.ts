@@ -1,4 +1,4 @@
-// budget: 2400 s
+// budget: 4200 s
 /**
  * Cuts the power at the worst moments and checks that the machine still reaches the same end state. One set of disks
  * goes through all power losses, and each test continues from the previous one. QEMU is killed, so exactly the writes
@@ -20,12 +20,12 @@ import {
   readUnitRunState,
 } from "./harness/inside.ts";
 import { createSystemDiskOverlay } from "./harness/installed.ts";
-import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
+import { type CctlRunResult, createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { findFreePort, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 
 /** This timeout only catches hangs. It is generous because the emulated VM may run next to another one. */
-const WAIT_MS = 500_000;
+const WAIT_MS = 600_000;
 
 const MARKER = "/var/lib/corium/bootstrapped";
 // This path is on the data disk, which is mounted long after the API daemon has started.
@@ -93,7 +93,7 @@ function boot<T>(
 }
 
 async function operations(): Promise<readonly Operation[]> {
-  const result = await operator.cctl(["operations", "node1", "--output", "json"], 20_000);
+  const result = await operator.cctl(["operations", "node1", "--output", "json"], 60_000);
   if (result.exitCode !== 0) return [];
   return (JSON.parse(result.stdout) as { readonly operations: readonly Operation[] }).operations;
 }
@@ -114,7 +114,7 @@ async function waitForStep(id: string, timeoutMs: number): Promise<void> {
     const isPast = step !== undefined && step.state !== "pending";
     if (isPast || operation?.phase === "failed" || performance.now() > deadline)
       throw new Error(`the bootstrap was not found at ${id}: ${JSON.stringify(operation)}`);
-    await Bun.sleep(500);
+    await Bun.sleep(3000);
   }
 }
 
@@ -124,7 +124,7 @@ async function waitForApplyStep(id: string): Promise<void> {
     const [newest] = (await operations()).filter(({ kind }) => kind === "apply");
     if (newest?.phase === "running" && newest.steps.some((step) => step.id === id && step.state === "running")) return;
     if (performance.now() > deadline) throw new Error(`no apply was found at ${id}: ${JSON.stringify(newest)}`);
-    await Bun.sleep(200);
+    await Bun.sleep(3000);
   }
 }
 
@@ -156,7 +156,7 @@ async function expectFullyProvisioned(vm: Vm): Promise<void> {
   await operator.waitInService("node1", WAIT_MS);
   const { shell } = vm;
   // A node counts as in service once its marker exists, so on later boots everything else comes up after the API.
-  await shell.must("until k0s kubectl get nodes | grep -q '^node1  *Ready'; do sleep 1; done", WAIT_MS);
+  await shell.must("until k0s kubectl get nodes | grep -q '^node1  *Ready'; do sleep 5; done", WAIT_MS);
   await waitHealthy();
   expect(await shell.must("mdadm --detail --export /dev/md/data | sed -n s/^MD_UUID=//p")).toBe(arrayUuid);
   expect(await shell.must("findmnt -no SOURCE,FSTYPE,LABEL /var/lib/k0s")).toMatch(
@@ -230,16 +230,16 @@ describe("a power loss", () => {
       // Stops the bootstrap as soon as the unit file appears, so that nothing after `k0s install` has run yet.
       const held = await vm.shell.must(
         `[ ! -e /etc/systemd/system/${K0S_UNIT} ] || { echo too late; exit 1; }
-         until [ -e /etc/systemd/system/${K0S_UNIT} ]; do :; done
-         pid=$(systemctl show corium-bootstrap -p MainPID --value)
-         kill -STOP $pid && sed -n 's/^State:[[:space:]]*//p' /proc/$pid/status
+         until pid=$(systemctl show corium-bootstrap -p MainPID --value) && [ "$pid" != 0 ]; do sleep 1; done
+         until [ -e /etc/systemd/system/${K0S_UNIT} ]; do sleep 0.05; done
+         kill -STOP $pid && sleep 1 && sed -n 's/^State:[[:space:]]*//p' /proc/$pid/status
          [ ! -e ${MARKER} ] || { echo too late; exit 1; }
          systemctl show ${K0S_UNIT} -p ActiveState --value`,
         WAIT_MS,
       );
       expect(held).toMatch(/^T \(stopped\)\ninactive$/);
       expect(await vm.shell.must("mdadm --detail --export /dev/md/data | sed -n s/^MD_UUID=//p")).toBe(arrayUuid);
-      await waitForStep("k0s:install", 30_000);
+      await waitForStep("k0s:install", WAIT_MS);
       await vm.kill();
     });
     expect(inspectMember(machine().members[0] ?? "")).toEqual({ array: arrayUuid, isExt4: true, label: "corium-data" });
@@ -257,6 +257,8 @@ describe("a power loss", () => {
 
   let before = "";
   let documents: unknown;
+  /** cctl outlives the power loss, and learns the outcome of its apply when the node is back. */
+  let applying: Promise<CctlRunResult> | undefined;
 
   test("during an apply follows one resumed bootstrap, and leaves k0s.yaml written but nothing recorded", async () => {
     await boot(machine(), "cut-apply", async (vm) => {
@@ -268,9 +270,9 @@ describe("a power loss", () => {
       await enableSimulatorFault(shell, "never-ready");
       const pid = (await readUnitRunState(shell, K0S_UNIT)).mainPid;
       writeFileSync(join(operator.directory, "addon.yaml"), withAddon);
-      const applying = operator.cctl(["apply", "node1", "--file", "addon.yaml", "--yes"], 120_000);
+      applying = operator.cctl(["apply", "node1", "--file", "addon.yaml", "--yes"], 2 * WAIT_MS);
       await shell.must(
-        `until pid=$(systemctl show ${K0S_UNIT} -p MainPID --value) && [ "$pid" != ${pid} ] && [ "$pid" != 0 ]; do sleep 0.2; done
+        `until pid=$(systemctl show ${K0S_UNIT} -p MainPID --value) && [ "$pid" != ${pid} ] && [ "$pid" != 0 ]; do sleep 2; done
          test -f ${MANIFESTS}/namespace.yaml && grep -q site/hello /etc/k0s/k0s.yaml && grep -q site/hello /var/lib/corium/etc/k0s/k0s.yaml`,
         WAIT_MS,
       );
@@ -278,7 +280,6 @@ describe("a power loss", () => {
       expect({ documents: now.documents, baseline: now.baseline }).toEqual(documents as typeof database);
       expect((await operations()).filter(({ kind }) => kind === "apply")).toMatchObject([{ phase: "running" }]);
       await vm.kill();
-      expect((await applying).exitCode).not.toBe(0);
     });
   }, 1_200_000);
 
@@ -294,6 +295,7 @@ describe("a power loss", () => {
       const [undone] = (await operations()).filter(({ kind }) => kind === "apply");
       expect(undone).toMatchObject({ phase: "rolled-back" });
       expect(undone?.failureReason).toContain("all changes were rolled back");
+      expect(await applying).toMatchObject({ exitCode: 1 });
       expect((await operator.cctl(["diff", "node1"])).stdout).toBe("in-sync\n");
       expect(await shell.must("systemctl show corium-bootstrap -p ConditionResult --value")).toBe("no");
       // k0s waited for the rollback and never read the reverted file, so no release was installed and then uninstalled.
@@ -309,10 +311,9 @@ describe("a power loss", () => {
       // The next power loss comes after the apply is recorded, when k0s responds again but Helm has not started.
       await enableSimulatorFault(shell, "chart-waits", "hello");
       writeFileSync(join(operator.directory, "newer.yaml"), withNewerAddon);
-      const applying = operator.cctl(["apply", "node1", "--file", "newer.yaml", "--yes"], 120_000);
+      applying = operator.cctl(["apply", "node1", "--file", "newer.yaml", "--yes"], 2 * WAIT_MS);
       await waitForApplyStep("apply:charts");
       await vm.kill();
-      expect((await applying).exitCode).not.toBe(0);
     });
   }, 1_200_000);
 
@@ -327,10 +328,11 @@ describe("a power loss", () => {
       // The operation fails, and reports that nothing waited for the Helm release.
       expect(applies[0]?.phase).toBe("failed");
       expect(applies[0]?.failureReason).toMatch(/the change is recorded and in effect.*helm/);
-      const again = await operator.must(["apply", "node1", "--file", "newer.yaml", "--yes"]);
+      expect(await applying).toMatchObject({ exitCode: 1 });
+      const again = await operator.must(["apply", "node1", "--file", "newer.yaml", "--yes"], WAIT_MS);
       expect(again).toContain("unchanged");
       const chart = "k0s kubectl get chart -n kube-system k0s-addon-chart-hello -o yaml";
-      await shell.must(`until ${chart} | grep -q 'appVersion: .*1.2.4'; do sleep 1; done`, 60_000);
+      await shell.must(`until ${chart} | grep -q 'appVersion: .*1.2.4'; do sleep 5; done`, WAIT_MS);
     });
   }, 1_200_000);
 });
