@@ -9,12 +9,11 @@ import { join } from "node:path";
 import type { ConfigStatusAnswer } from "../../api/wire.ts";
 import type { Operation } from "../../api/records.ts";
 import { HELLO_ADDON_YAML, K0S_UNIT } from "./harness/documents.ts";
-import { runGateCasesOnNode } from "./harness/gate-cases.ts";
 import { getTestImage } from "./harness/image.ts";
 import { listManagedFileHashes, readNodeDatabaseRows, readUnitRunState } from "./harness/inside.ts";
+import { waitForK0s } from "./harness/k0s-after-boot.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { openSingleVmNode } from "./harness/one-node.ts";
-import { readDiffCases, parseDryRunVerdict, expectedDiffVerdict } from "../support/diff-cases.ts";
 
 const base = `role: single
 cluster: { name: demo }
@@ -60,10 +59,6 @@ const waitForApplyPhase = (phase: Operation["phase"]): Promise<Operation> =>
     return last?.phase === phase && last;
   });
 
-/** A node reports that it is in service as soon as its API is up, but k0s starts after that. */
-const waitForK0s = (): Promise<string> =>
-  node.shell.must("until k0s kubectl get --raw /readyz; do sleep 1; done", SLOW_MS);
-
 /** Retries, because the health verdict covers every component and one slow response makes it fail temporarily. */
 const waitUntilHealthy = (): Promise<string> =>
   until("the node is healthy", async () => {
@@ -87,9 +82,9 @@ describe("changes made outside the API", () => {
     await run("echo 'upgrades: { automatic: download, schedule: weekly }' >>/etc/corium/config.yaml");
     const eventLine = await until(
       "the event",
-      async () => /.*config\.yaml.*/.exec(await operator.must(["events", "node1"], 60_000))?.[0],
+      async () => /.*config\.yaml was edited.*/.exec(await operator.must(["events", "node1"], 60_000))?.[0],
     );
-    expect(eventLine).toContain("config.yaml");
+    expect(eventLine).toContain("upgrades.automatic");
     expect(await config()).toMatchObject({
       state: "pending",
       reasons: [{ code: "document-edited", path: "/etc/corium/config.yaml", class: "reboot-free" }],
@@ -111,7 +106,7 @@ BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file /
 sed -i 's/enabled: false/enabled: true/' /var/lib/corium/etc/k0s/k0s.yaml; sync`);
     await node.cut();
     await switchOn();
-    await waitForK0s();
+    await waitForK0s(node);
     expect(await config()).toMatchObject({ state: "pending", reasons: [{ code: "document-edited" }] });
     expect(await run("systemctl list-unit-files corium-upgrade.timer --no-legend || true")).toBe("");
     const renders = async (): Promise<readonly string[]> => {
@@ -153,21 +148,6 @@ sed -i 's/enabled: false/enabled: true/' /var/lib/corium/etc/k0s/k0s.yaml; sync`
   }, 2_000_000);
 });
 
-const cases = readDiffCases();
-test("the change gate's cases give the same results through a node's API as offline, and change nothing", async () => {
-  const before = await snapshotState();
-  // k0s is stopped because a running cluster would show that these charts were never installed, and their removal would
-  // be allowed.
-  await run("systemctl stop k0scontroller");
-  const answers = await runGateCasesOnNode(node.shell, cases);
-  await run("systemctl start k0scontroller");
-  await waitForK0s();
-  expect(answers.map((answer, at) => [cases[at]?.name, parseDryRunVerdict(answer)])).toEqual(
-    cases.map((testCase) => [testCase.name, expectedDiffVerdict(testCase)]),
-  );
-  expect(await snapshotState()).toEqual(before);
-}, 2_000_000);
-
 describe("a change that needs confirmation", () => {
   test("is rolled back if not confirmed in time, and k0s restarts with the old files", async () => {
     const before = await snapshotState();
@@ -205,7 +185,7 @@ describe("a change that needs confirmation", () => {
     expect(await run("sha256sum </etc/k0s/k0s.yaml")).not.toBe(k0s);
     await node.cut();
     await switchOn();
-    await waitForK0s();
+    await waitForK0s(node);
     expect(await waitForApplyPhase("rolled-back")).toMatchObject({ kind: "apply" });
     expect(await snapshotState()).toEqual(before);
     await until("it is uninstalled", async () => (await run("k0s kubectl get charts -n kube-system -o name")) === "");
