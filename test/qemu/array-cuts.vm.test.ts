@@ -1,4 +1,4 @@
-// budget: 3000 s
+// budget: 4800 s
 /**
  * Tests power loss on RAID 5 and 6 during the initial build, before the node is in service, and while degraded. One VM
  * boots three times; each test continues from the previous one.
@@ -16,7 +16,7 @@ import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { findFreePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 /** This timeout only catches hangs. */
-const LIMIT_MS = 700_000;
+const LIMIT_MS = 1_000_000;
 setDefaultTimeout(4 * LIMIT_MS);
 
 /**

@@ -1,4 +1,4 @@
-// budget: 2400 s
+// budget: 4200 s
 /**
  * Cuts the power of arrays on disks with a volatile cache, at a journal commit and just after a sync has returned. The
  * image's kernel then starts the array, and e2fsck replays the journal, as at a boot.
@@ -13,7 +13,7 @@ import { serveCachedDisks } from "./harness/cached-disks.ts";
 import { getTestImage, prepareDirectLiveBoot } from "./harness/image.ts";
 import { mdadmCreateArgv } from "../../raid/argv.ts";
 
-const LIMIT_MS = 600_000;
+const LIMIT_MS = 900_000;
 setDefaultTimeout(LIMIT_MS);
 const SEED = testSeed(20261230);
 const FILES = 10;

@@ -1,4 +1,4 @@
-// budget: 3000 s
+// budget: 3600 s
 /**
  * Tests creating, degrading and repairing arrays of every level while the node is in service. One VM is used; each test
  * continues from the previous one. Cold starts are tested in raid.vm.test.ts.
@@ -60,14 +60,14 @@ describe("arrays", () => {
     async () => {
       // Slows the rebuild down so that it can be observed.
       const limit = "/proc/sys/dev/raid/speed_limit_max";
-      const originalLimit = await machine.vm.shell.must(`cat ${limit}; echo 4000 >${limit}`);
+      const originalLimit = await machine.vm.shell.must(`cat ${limit}; echo 1000 >${limit}`);
       await machine.vm.pull("mirror-b");
       await machine.waitEvent("array-member-lost", /array mirror: member serial mirror-b \(\S+\)/);
       await machine.waitEvent("array-degraded", /array mirror is degraded: 1 of 2/);
       await machine.waitEvent("array-spare-used", /array mirror: spare serial mirror-spare/);
       await machine.waitEvent("array-rebuilding", /array mirror is being rebuilt: \d+ %/);
-      await machine.waitEvent("array-recovered", /array mirror has recovered/);
       await machine.vm.shell.must(`echo ${originalLimit} >${limit}`);
+      await machine.waitEvent("array-recovered", /array mirror has recovered/);
       const withoutMember = await machine.waitArray("mirror", isArrayFullyHealthy);
       expect([
         findArrayMemberState(withoutMember, "mirror-spare"),

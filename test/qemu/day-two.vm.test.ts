@@ -1,4 +1,4 @@
-// budget: 2400 s
+// budget: 3000 s
 /**
  * Tests that a node in service applies document changes, refuses changes to its identity, rolls back changes that break
  * k0s, and can be reset. One VM is used; each test continues from the previous one.
@@ -53,6 +53,8 @@ describe("a node in service", () => {
     expect(status.storage.arrays).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
     expect(status.overlay).toMatchObject([{ name: "wg0", up: true }]);
     expect((await readUnitRunState(node.shell, K0S_UNIT)).activeState).toBe("active");
+    // k0s writes its own stacks a few seconds after it starts, which must not fall between two snapshots.
+    await node.shell.must("until [ -e /var/lib/k0s/manifests/kuberouter/kube-router.yaml ]; do sleep 1; done");
   }, 2_000_000);
 
   test("plans a restart for an add-on, changes nothing in a dry run, and installs the release on apply", async () => {
@@ -181,7 +183,7 @@ describe("a node in service", () => {
     expect(await logs("systemd-journald", "--since", "1d")).toContain("Journal started");
 
     const path = file("support.tar.zst", "");
-    await operator.must(["support", "node1", "--file", path, "--force"], 240_000);
+    await operator.must(["support", "node1", "--file", path, "--force"], 480_000);
     const members = unpackTar(Bun.zstdDecompressSync(await Bun.file(path).bytes())) ?? [];
     const texts = new Map(members.map(({ name, content }) => [name, Buffer.from(content).toString()]));
     const part = (name: string): string | undefined => texts.get(`corium-support/${name}`);

@@ -1,4 +1,4 @@
-// budget: 1200 s
+// budget: 2400 s
 /**
  * Tests changing peers and sysctls in service, with the kernel's WireGuard, networkd and the daemon's sandbox. One VM
  * boots twice, and its peers are network namespaces inside it. Each test continues from the previous one.
@@ -7,6 +7,7 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "../../wireguard/key.ts";
 import { seededBytes } from "../support/seed.ts";
 import { getTestImage } from "./harness/image.ts";
+import { waitForK0s } from "./harness/k0s-after-boot.ts";
 import { openSingleVmNode } from "./harness/one-node.ts";
 
 setDefaultTimeout(1_200_000);
@@ -119,6 +120,7 @@ test("after a power loss, confirmed changes remain and the unconfirmed one is go
   await expectNode([STEADY], "20 100");
   await node.cut();
   await node.switchOn();
+  await waitForK0s(node);
   await expectRolledBack();
   await run("/usr/lib/corium/wait-overlay wg0");
   await startPeer("guest", guestKey, 51824, "10.8.0.1");

@@ -40,6 +40,9 @@ describe("arrays across boots", () => {
         await machine.waitEvent("array-degraded", new RegExp(message));
       }
       await machine.waitArray("stripe", isArrayFullyHealthy);
+      // The filesystems are checked and mounted only after their arrays have started.
+      for (const name of TEST_ARRAY_NAMES)
+        await vm.shell.must(`until mountpoint -q /srv/${name}; do sleep 2; done`, 600_000);
       await machine.expectContent();
       const log = await vm.shell.must("journalctl --boot --unit corium-arrays --output cat");
       expect(log).toContain("array double is DEGRADED: started with 3 of 4 members");

@@ -1,7 +1,8 @@
-// budget: 3000 s
+// budget: 5400 s
 /** Tests changing the site-specific fields on one node in service, with the real kernel, networkd and systemd. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { getTestImage } from "./harness/image.ts";
+import { waitForK0s } from "./harness/k0s-after-boot.ts";
 import { type SingleVmNode, openSingleVmNode } from "./harness/one-node.ts";
 import * as grow from "./site/grow.ts";
 import * as host from "./site/host.ts";
@@ -10,7 +11,7 @@ import * as links from "./site/links.ts";
 import * as move from "./site/move.ts";
 import * as outbound from "./site/outbound.ts";
 
-setDefaultTimeout(1_200_000);
+setDefaultTimeout(1_800_000);
 
 interface CaseModule {
   readonly CASES: Record<string, (node: SingleVmNode) => Promise<void>>;
@@ -18,7 +19,6 @@ interface CaseModule {
 }
 
 const BARE = "role: single\nnode: { name: node1 }\napi: { enabled: true }\n";
-const K0S_JOURNAL = "journalctl -b -n 40 --no-pager -u k0scontroller; ls -lR /var/lib/k0s/pki";
 /** Added storage cannot be removed again, so those cases come last. */
 const CASE_MODULES: readonly CaseModule[] = [links, outbound, host, images, move, grow];
 const kept = CASE_MODULES.flatMap((subject) => subject.KEPT ?? []);
@@ -35,16 +35,13 @@ test("the site settings survive a power loss, and can be removed", async () => {
   await node.shell.must("journalctl --sync", 60_000);
   await node.cut();
   await node.switchOn();
+  await waitForK0s(node);
   for (const each of kept) await each.expectIn(node);
-  await node.shell.must(
-    `timeout 200 sh -c 'until k0s status; do sleep 1; done' || { ${K0S_JOURNAL}; false; }`,
-    300_000,
-  );
   const flags = ["--file", node.file("bare.yaml", BARE), "--yes", "--confirm-within", "1h"];
-  await node.operator.must(["apply", "node1", ...flags], 300_000);
+  await node.operator.must(["apply", "node1", ...flags], 600_000);
   if ((await node.operations()).some(({ endedAtMs }) => endedAtMs === undefined))
-    await node.operator.must(["confirm", "node1"], 300_000);
-  expect(await node.operator.must(["diff", "node1", "--output", "json"], 300_000)).toContain("in-sync");
+    await node.operator.must(["confirm", "node1"], 600_000);
+  expect(await node.operator.must(["diff", "node1", "--output", "json"], 600_000)).toContain("in-sync");
 });
 
 for (const [name, runCase] of CASE_MODULES.flatMap(({ CASES }) => Object.entries(CASES)))

@@ -95,7 +95,7 @@ export async function createRaidTestMachine(image: TestImage, operator: TestCctl
       const found = await probe();
       if (found !== undefined) return found;
       if (performance.now() > deadline) throw new Error(await failure());
-      await Bun.sleep(1000);
+      await Bun.sleep(3000);
     }
   };
   const machine: RaidTestMachine = {

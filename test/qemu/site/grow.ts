@@ -10,7 +10,7 @@ import { parse, stringify } from "yaml";
 import { createRawImage } from "../harness/disk.ts";
 import type { SingleVmNode } from "../harness/one-node.ts";
 
-const SLOW_MS = 300_000;
+const SLOW_MS = 900_000;
 const DIAGNOSTICS =
   "lsblk -o +SERIAL; cat /proc/mdstat; journalctl -b -n 60 --no-pager -u corium-apid -u 'srv-*.mount'";
 

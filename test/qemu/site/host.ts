@@ -66,7 +66,7 @@ export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
   },
 
   async "an api.allowFrom that locks the operator out can't be confirmed, and is rolled back"(node) {
-    await apply(node, await readDocument(node), { api: { allowFrom: ["192.0.2.0/24"] } }, "30s");
+    await apply(node, await readDocument(node), { api: { allowFrom: ["192.0.2.0/24"] } }, "1m");
     const refused = await node.operator.cctl(["confirm", "node1"], SLOW_MS);
     expect(refused.stderr, await run(node, DIAGNOSTICS)).toContain(
       `api.allowFrom does not include your address ${OPERATOR}`,

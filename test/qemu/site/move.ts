@@ -4,6 +4,7 @@
  */
 import { expect } from "bun:test";
 import { parse, stringify } from "yaml";
+import { waitForK0s } from "../harness/k0s-after-boot.ts";
 import type { SingleVmNode } from "../harness/one-node.ts";
 import { MACHINE } from "./links.ts";
 
@@ -38,6 +39,7 @@ export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
     await node.shell.must("sync", SLOW_MS);
     await node.cut();
     await node.switchOn();
+    await waitForK0s(node);
     expect(await node.operator.must(["diff", "node1", "--output", "json"], SLOW_MS)).toContain("in-sync");
   },
 };
