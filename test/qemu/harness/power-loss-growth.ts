@@ -1,5 +1,6 @@
 /** Adds items to one node repeatedly: once undisturbed, and then with a power loss during each addition. */
 import type { Operation } from "../../../api/records.ts";
+import { until } from "../../../sandbox/until.ts";
 import { waitForK0s } from "./k0s-after-boot.ts";
 import { choosePowerLossMoments } from "./power-loss-moments.ts";
 import type { SingleVmNode } from "./one-node.ts";
@@ -35,6 +36,7 @@ export async function runGrowthWithPowerLosses(node: SingleVmNode, scenario: Gro
   await node.switchOn(scenario.document);
   await addUndisturbed(0, await scenario.prepare(node, 0));
   const { createdAtMs, endedAtMs = createdAtMs } = await node.until("the first operation", newest);
+  const durationMs = endedAtMs - createdAtMs;
 
   const cutTimings = [];
   for (const [before, { share }] of GROWTH_POWER_LOSSES.entries()) {
@@ -44,11 +46,12 @@ export async function runGrowthWithPowerLosses(node: SingleVmNode, scenario: Gro
     await node.shell.must("sync", 120_000);
     const following = add().catch(() => undefined);
     // cctl plans first, which takes a varying time, so the moment is counted from the start of the operation.
-    await node.until("the operation has started", async () => {
+    const hasStarted = async (): Promise<boolean> => {
       const last = await newest();
       return last !== undefined && last.id !== earlier.id;
-    });
-    await Bun.sleep((endedAtMs - createdAtMs) * share);
+    };
+    await until("the operation has started", hasStarted, { limitMs: 600_000, everyMs: durationMs / 20 });
+    await Bun.sleep(durationMs * share);
     const cutAtMs = Date.now();
     await node.cut();
     await node.switchOn();
