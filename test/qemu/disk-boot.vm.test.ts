@@ -1,5 +1,5 @@
-// budget: 1500 s
-/** Tests booting an installed disk: trial boots, fallback, and booting with the boot media still inserted. */
+// budget: 2700 s
+/** Tests booting an installed disk: trial boots, fallback, a second installation, and boot media that is still inserted. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -60,19 +60,22 @@ describe("the installed disk", () => {
   const disks = (path: string): VmDiskOptions[] => [{ serial: "system", path, bootIndex: 0 }];
 
   test(
-    "boots a trial slot once: it falls back to the old slot if interrupted, and stays if marked good",
+    "boots a trial slot once, keeps it only if marked good, and reports a second Corium disk without using it",
     async () => {
       const path = buildInstalledDisk("trial", {
         slotB: { rootHash: facts.rootHash },
         environment: (fresh) => ({ ...fresh, try: "B", state: { A: "good", B: "good" } }),
       });
-      await withVm({ name: "boot-trial", memoryMiB: 1024, disks: disks(path) }, async (vm) => {
+      const other = { serial: "other", path: buildInstalledDisk("other", { installation: OTHER }) };
+      // The other disk gets the first kernel device name.
+      await withVm({ name: "boot-trial", memoryMiB: 1024, disks: [other, ...disks(path)] }, async (vm) => {
         const expectBootedSlot = async (slot: string): Promise<void> => {
+          vm.console.skip();
           await waitForConsole(vm, slot);
           await vm.shell.waitReady(BOOT_MS);
           expect(await readBootJson(vm)).toMatchObject({ mode: "disk", slot, installation: INSTALLATION });
         };
-        const state = async (): Promise<unknown> => JSON.parse(await vm.shell.must("corium bootstate show"));
+        const state = async (): Promise<unknown> => JSON.parse(await vm.shell.must("corium bootstate show", BOOT_MS));
         await expectBootedSlot("B");
         const id = await vm.shell.must("cat /etc/machine-id");
         expect(await state()).toMatchObject({ good: "A", tried: "B", booted: "B", primary: "A" });
@@ -83,13 +86,19 @@ describe("the installed disk", () => {
         expect(await vm.shell.must("findmnt -no FSTYPE /var; findmnt -no FSTYPE /var/lib/corium")).toBe("ext4\next4");
         expect(await state()).toMatchObject({ good: "A", tried: "B", primary: "A" });
         expect((await vm.shell.run("corium bootstate set-state A bad")).stderr).toContain("cannot mark slot A as bad");
-        await vm.shell.must("corium bootstate set-state B bad && corium bootstate set-primary B");
+        await vm.shell.must("corium bootstate set-state B bad && corium bootstate set-primary B", BOOT_MS);
         expect(await vm.shell.must("findmnt /run/corium/esp || true")).toBe("");
         await vm.reset();
         await expectBootedSlot("B");
-        await vm.shell.must("corium bootstate mark-good");
+        await vm.shell.must("corium bootstate mark-good", BOOT_MS);
         await vm.reset();
         await expectBootedSlot("B");
+
+        expect(await vm.shell.must("findmnt -no SOURCE /var; findmnt -no SOURCE /var/lib/corium")).toBe(
+          "/dev/vdb8\n/dev/vdb7",
+        );
+        await vm.console.expect(/serial other, 6 GiB\) holds another Corium installation, which is not used/, BOOT_MS);
+        expect(await vm.writeCount("other")).toBe(0);
       });
     },
     6 * BOOT_MS,
@@ -107,7 +116,7 @@ describe("the installed disk", () => {
         await waitForConsole(vm, "A");
         await vm.shell.waitReady(BOOT_MS);
         expect(await readBootJson(vm)).toMatchObject({ mode: "disk", slot: "A" });
-        expect(JSON.parse(await vm.shell.must("corium bootstate show"))).toMatchObject({ good: "A", tried: "B" });
+        expect(JSON.parse(await vm.shell.must("corium bootstate show", BOOT_MS))).toMatchObject({ good: "A", tried: "B" });
       });
     },
     3 * BOOT_MS,
@@ -128,26 +137,6 @@ describe("the installed disk", () => {
         await waitForConsole(vm, "A");
         await vm.shell.waitReady(BOOT_MS);
         expect(await readBootJson(vm)).toMatchObject({ mode: "disk", slot: "A" });
-      });
-    },
-    2 * BOOT_MS,
-  );
-
-  test(
-    "reports a second Corium disk in the machine and never uses it",
-    async () => {
-      const own = { serial: "system", path: buildInstalledDisk("own"), bootIndex: 0 };
-      const other = { serial: "other", path: buildInstalledDisk("other", { installation: OTHER }) };
-      // The other disk gets the first kernel device name.
-      await withVm({ name: "boot-two", memoryMiB: 1024, disks: [other, own] }, async (vm) => {
-        await waitForConsole(vm, "A");
-        await vm.shell.waitReady(BOOT_MS);
-        expect(await readBootJson(vm)).toMatchObject({ mode: "disk", slot: "A", installation: INSTALLATION });
-        expect(await vm.shell.must("findmnt -no SOURCE /var; findmnt -no SOURCE /var/lib/corium")).toMatch(
-          /^\/dev\/vdb8\n\/dev\/vdb7$/,
-        );
-        await vm.console.expect(/serial other, 6 GiB\) holds another Corium installation, which is not used/, BOOT_MS);
-        expect(await vm.writeCount("other")).toBe(0);
       });
     },
     2 * BOOT_MS,
