@@ -1,4 +1,4 @@
-// budget: 3600 s
+// budget: 5400 s
 /**
  * Tests disks with foreign data: they are refused by name before anything is written, wiped only with consent, and
  * never touched unless the document names them. One VM goes from the live system to its second boot. QEMU's write
@@ -38,6 +38,7 @@ import { markClockSynchronized } from "./harness/inside.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { type Vm, withVm } from "../../sandbox/qemu/vm.ts";
+import { until } from "../../sandbox/until.ts";
 
 const image = await getTestImage();
 const operator = await createTestCctlUser();
@@ -49,6 +50,9 @@ afterAll(() => {
 
 const MIB = 1024 * 1024;
 const dataMiB = 256;
+/** Each document makes the node inspect all of its two dozen disks three times. */
+const LIMIT_MS = 900_000;
+const POLLING = { limitMs: LIMIT_MS, everyMs: 5000 };
 
 interface FixtureDisk extends VmDiskOptions {
   readonly path: string;
@@ -186,10 +190,10 @@ const everyKind = `disks:\n${kinds
 const goodInstall = installOn("{ disk: { serial: system }, wipe: true }");
 
 /** Waits for an operation that failed for this reason, ignoring other failures, and returns its message. */
-async function waitForFailure(kind: Operation["kind"], reason: RegExp, timeoutMs = 400_000): Promise<string> {
-  const deadline = performance.now() + timeoutMs;
+async function waitForFailure(kind: Operation["kind"], reason: RegExp): Promise<string> {
+  const deadline = performance.now() + LIMIT_MS;
   for (;;) {
-    const result = await operator.cctl(["operations", "node1", "--output", "json"], 30_000);
+    const result = await operator.cctl(["operations", "node1", "--output", "json"], LIMIT_MS);
     const all = result.exitCode === 0 ? (JSON.parse(result.stdout) as OperationsAnswer).operations : [];
     const found = all.find(({ kind: is, failureReason }) => is === kind && reason.test(failureReason ?? ""));
     if (found !== undefined) {
@@ -198,18 +202,17 @@ async function waitForFailure(kind: Operation["kind"], reason: RegExp, timeoutMs
     }
     if (performance.now() > deadline)
       throw new Error(`no ${kind} failed for ${String(reason)}: ${result.stdout}${result.stderr}`);
-    await Bun.sleep(1000);
+    await Bun.sleep(POLLING.everyMs);
   }
 }
 
 /** Retries, because the status omits a report that is late, as happens while the machine is still booting. */
-async function arrays(): Promise<NodeAnswer["storage"]["arrays"]> {
-  const deadline = performance.now() + 180_000;
-  for (;;) {
+function waitForArrays(): Promise<NodeAnswer["storage"]["arrays"]> {
+  const readArrays = async () => {
     const found = (await operator.status("node1"))?.storage.arrays ?? [];
-    if (found.some(({ active }) => active === 2) || performance.now() > deadline) return found;
-    await Bun.sleep(1000);
-  }
+    return found.some(({ active }) => active === 2) && found;
+  };
+  return until("an array with two active members", readArrays, POLLING);
 }
 
 /**
@@ -217,16 +220,16 @@ async function arrays(): Promise<NodeAnswer["storage"]["arrays"]> {
  * to redraw the screen.
  */
 async function expectOnConsole(vm: Vm, pattern: RegExp): Promise<void> {
-  await vm.console.expect(/error: /, 900_000, { fromStart: true });
+  await vm.console.expect(/error: /, LIMIT_MS, { fromStart: true });
   for (let tries = 0; tries < 5; tries += 1) {
     try {
-      await vm.console.expect(pattern, 15_000, { fromStart: true });
+      await vm.console.expect(pattern, 30_000, { fromStart: true });
       return;
     } catch {
       vm.console.send("\n");
     }
   }
-  await vm.console.expect(pattern, 15_000, { fromStart: true });
+  await vm.console.expect(pattern, 30_000, { fromStart: true });
 }
 
 function expectBothTwins(reason: string): void {
@@ -240,13 +243,13 @@ async function apply(document: string): Promise<void> {
   const path = join(directory, "document.yaml");
   writeFileSync(path, document);
   // Retries, because a claim restarts provisioning, and an operation is marked as failed shortly before its process
-  // exits.
+  // exits. A plan that was made during provisioning lists no disks, so it is stale afterwards.
   for (let tries = 0; ; tries += 1) {
-    const result = await operator.cctl(["apply", "node1", "--file", path, "--yes"], 60_000);
+    const result = await operator.cctl(["apply", "node1", "--file", path, "--yes"], LIMIT_MS);
     if (result.exitCode === 0) return;
-    if (tries === 60 || !/is being provisioned/.test(result.stderr))
+    if (tries === 60 || !/is being provisioned|changed since the plan was made/.test(result.stderr))
       throw new Error(`cctl apply: exit ${result.exitCode}\n${result.stdout}${result.stderr}`);
-    await Bun.sleep(1000);
+    await Bun.sleep(POLLING.everyMs);
   }
 }
 
@@ -268,7 +271,7 @@ describe("a live system", () => {
     const options = { name: "refusals-live", memoryMiB, disks, forwards: [7443], isRebootExit: true, ...live, media };
     await withVm(options, async (vm) => {
       apiPort = vm.port(7443);
-      await operator.enroll(vm, "node1", 900_000);
+      await operator.enroll(vm, "node1", LIMIT_MS);
       await expectOnConsole(
         vm,
         /error: install\.disk: disk \/dev\/vd\w \(no model, serial system, 6 GiB\) contains data: ext4 "OLD-ROOT" on the whole disk at 0x438/,
@@ -305,10 +308,10 @@ describe("a live system", () => {
       await vm.resume();
 
       await apply(goodInstall + storage(false) + ambiguous);
-      await vm.waitExit(400_000);
+      await vm.waitExit(LIMIT_MS);
     });
     await expectUnchanged(others);
-  }, 2_400_000);
+  }, 4 * LIMIT_MS);
 });
 
 describe("a first boot from disk", () => {
@@ -324,8 +327,8 @@ describe("a first boot from disk", () => {
         /disks\[3\]\.device: no disk matches \/dev\/disk\/by-id\/virtio-system/,
         /\(no model, serial system, 6 GiB\).*: the disk of the running system/,
       ];
-      // The document from the installation names the system disk only as the install target.
-      await waitForFailure("bootstrap", /PHOTOS/, 900_000);
+      // The data disks were absent when the installation's document was confirmed, so the node stops at them.
+      await waitForFailure("bootstrap", /PHOTOS/);
       await apply(head + storage(false) + forbidden);
       const reason = await waitForFailure("bootstrap", /disks\[3\]\.device/);
       for (const pattern of expectedMessages) await expectOnConsole(vm, pattern);
@@ -346,7 +349,7 @@ describe("a first boot from disk", () => {
         );
       expect(await listWrittenDisks(vm, node, [...refused, ...untouched, ...kinds])).toEqual([]);
 
-      await vm.shell.waitReady(60_000);
+      await vm.shell.waitReady(LIMIT_MS);
       await markClockSynchronized(vm.shell);
       await vm.shell.must("mkdir /run/old && mount /dev/disk/by-id/virtio-gpt-ext4-part1 /run/old");
       await apply(head + storage(true));
@@ -357,9 +360,13 @@ describe("a first boot from disk", () => {
       expect(await listWrittenDisks(vm, node, [oldExt4, foreignA, blank, ...twins, ...untouched])).toEqual([]);
 
       await vm.shell.must("umount /run/old");
-      await operator.must(["retry", "node1", "--yes"], 600_000);
-      await operator.waitInService("node1", 900_000);
-      expect(await arrays()).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
+      await operator.must(["retry", "node1", "--yes"], LIMIT_MS);
+      await waitForFailure("bootstrap", /disks\[0\]\.device: \S+ would be erased, but the confirmed plan refused it/);
+      expect(await listWrittenDisks(vm, node, [oldExt4, foreignA, blank])).toEqual([]);
+
+      await apply(head + storage(true));
+      await operator.waitInService("node1", LIMIT_MS);
+      expect(await waitForArrays()).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
       expect(
         await vm.shell.must("for at in /var/lib/k0s /srv/photos /srv/scratch; do findmnt -no FSTYPE $at; done"),
       ).toBe("ext4\next4\next4");
@@ -367,17 +374,17 @@ describe("a first boot from disk", () => {
       expect(await listWrittenDisks(vm, node, [oldExt4, foreignA, partitioned, blank])).toHaveLength(4);
       expect(await listWrittenDisks(vm, node, [...twins, ...untouched, ...kinds])).toEqual([]);
       await vm.powerdown();
-      await vm.waitExit(180_000);
+      await vm.waitExit(LIMIT_MS);
     });
     await expectUnchanged([...twins, ...untouched, ...kinds]);
-  }, 2_400_000);
+  }, 4 * LIMIT_MS);
 
   test("is followed by a second boot that assembles its own array and no other", async () => {
     await withVm({ name: "refusals-again", memoryMiB, disks: node }, async (vm) => {
       await forward(vm);
-      await operator.waitInService("node1", 900_000);
-      expect(await arrays()).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
-      await vm.shell.waitReady(60_000);
+      await operator.waitInService("node1", LIMIT_MS);
+      expect(await waitForArrays()).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
+      await vm.shell.waitReady(LIMIT_MS);
       expect(await vm.shell.must("grep -c ^md /proc/mdstat")).toBe("1");
       expect(vm.console.text()).not.toContain("File exists");
       // The foreign array is complete and still left alone: the kernel sees both of its members.
@@ -385,8 +392,8 @@ describe("a first boot from disk", () => {
       expect(await vm.shell.must(strangers)).toBe("2");
       expect(await listWrittenDisks(vm, node, [...twins, ...untouched, ...kinds])).toEqual([]);
       await vm.powerdown();
-      await vm.waitExit(180_000);
+      await vm.waitExit(LIMIT_MS);
     });
     await expectUnchanged([...twins, ...untouched, ...kinds]);
-  }, 2_400_000);
+  }, 4 * LIMIT_MS);
 });
