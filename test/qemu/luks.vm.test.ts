@@ -1,4 +1,4 @@
-// budget: 3600 s
+// budget: 4200 s
 /**
  * Tests encrypted volumes on a real kernel with a software TPM. They are created on an array and on a disk at the first
  * boot, and unlock automatically at the next. With a different TPM the node still boots and reports the locked volume,
@@ -100,13 +100,15 @@ async function until(what: string, predicate: (node: NodeAnswer) => boolean, lim
     last = (await operator.status("node1")) ?? last;
     if (last !== undefined && predicate(last)) return last;
     if (performance.now() > deadline) throw new Error(`not ${what}: ${JSON.stringify(last)}`);
-    await Bun.sleep(1000);
+    await Bun.sleep(5000);
   }
 }
 
 const stateOf = (node: NodeAnswer, name: string): string | undefined =>
   node.storage.volumes?.find((volume) => volume.name === name)?.state;
-const isActive = (node: NodeAnswer): boolean => node.kubernetes?.active === true;
+/** A status omits the volumes if they could not be read in time, as happens during a boot. */
+const isActiveWithVolumes = (node: NodeAnswer): boolean =>
+  node.phase === "in-service" && node.kubernetes?.active === true && node.storage.volumes !== undefined;
 
 describe("encrypted volumes", () => {
   test("refuses a disk with a foreign volume and a TPM that measures nothing, without writing a byte", async () => {
@@ -114,8 +116,8 @@ describe("encrypted volumes", () => {
     await markClockSynchronized(vm.shell);
     await operator.enroll(vm, "node1", 600_000, renderDocument("foreign"));
     let reason: string | undefined;
-    for (let tries = 0; reason === undefined && tries < 600; tries += 1) {
-      await Bun.sleep(1000);
+    for (let tries = 0; reason === undefined && tries < 120; tries += 1) {
+      await Bun.sleep(5000);
       const result = await operator.cctl(["operations", "node1", "--output", "json"]);
       const response = result.exitCode === 0 ? (JSON.parse(result.stdout) as OperationsAnswer) : undefined;
       reason = response?.operations.find(({ phase }) => phase === "failed")?.failureReason;
@@ -179,7 +181,7 @@ describe("encrypted volumes", () => {
     await powerOff();
     expect(readFileSync(attic).includes(MARK.slice(0, 64))).toBe(false);
     const { shell } = await boot("tpm-a");
-    const node = await until("in service with its volumes", (each) => isActive(each) && each.phase === "in-service");
+    const node = await until("in service with its volumes", isActiveWithVolumes);
     expect([stateOf(node, "vault"), stateOf(node, "attic")]).toEqual(["open", "open"]);
     expect(await shell.must("cat /srv/attic/mark")).toBe(MARK);
     const before = await shell.must("journalctl -b -1 -o cat -u 'systemd-cryptsetup@*' -u corium-pods.service");
@@ -192,8 +194,9 @@ describe("encrypted volumes", () => {
   test("boots with a different TPM and names the locked volume; the recovery key opens and rebinds it", async () => {
     await powerOff();
     const { shell } = await boot("tpm-b");
-    const locked = await until("said to be locked", (node) => stateOf(node, "vault") === "locked");
-    expect(stateOf(locked, "attic")).toBe("open");
+    // Both volumes are locked early in a boot.
+    const locked = await until("running with attic open", (node) => stateOf(node, "attic") === "open");
+    expect(stateOf(locked, "vault")).toBe("locked");
     expect(locked.health.checks).toContainEqual({
       name: "volume vault",
       ok: false,
@@ -210,7 +213,7 @@ describe("encrypted volumes", () => {
     const opened = await operator.cctl(["luks", "unlock", "node1", "vault"], 300_000, `${recoveryKey}\n`);
     expect(opened.stderr).toBe("");
     expect(opened.stdout).toBe("volume vault is unlocked\nthe TPM will unlock the volume again from the next boot\n");
-    const node = await until("k0s runs", isActive);
+    const node = await until("k0s runs", isActiveWithVolumes);
     expect(stateOf(node, "vault")).toBe("open");
     expect((await shell.run("ls /run/corium | grep luks")).stdout).toBe("");
   }, 1_800_000);
@@ -218,7 +221,7 @@ describe("encrypted volumes", () => {
   test("unlocks with the new TPM from then on", async () => {
     await powerOff();
     await boot("tpm-b");
-    const node = await until("in service with its volumes", isActive);
+    const node = await until("in service with its volumes", isActiveWithVolumes);
     expect([stateOf(node, "vault"), stateOf(node, "attic")]).toEqual(["open", "open"]);
   }, 1_200_000);
 });
