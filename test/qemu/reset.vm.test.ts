@@ -22,6 +22,7 @@ import { createSystemDiskOverlay } from "./harness/installed.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
+import { until } from "../../sandbox/until.ts";
 
 /** `wipe: true` would destroy the kept array if the node did not recognize it as its own. */
 const document = `${MIRRORED_NODE_DOCUMENT.replace("/var/lib/k0s", "/srv/data\n    wipe: true")}wireguard:
@@ -79,6 +80,9 @@ async function reset(name: string, ...flags: readonly string[]): Promise<string>
   return output;
 }
 
+const readStatus = (name: string) =>
+  until(`the status of ${name}`, () => operator.status(name), { limitMs: BOOT_MS, everyMs: 3000 });
+
 const printArrayUuid = (serial: string): string =>
   `mdadm --examine --export /dev/disk/by-id/virtio-${serial} 2>/dev/null | sed -n 's/^MD_UUID=//p'`;
 let before = { array: "", machineId: "", precious: "" };
@@ -105,15 +109,15 @@ describe("a node in service", () => {
       await readUnitRunState(shell, K0S_UNIT),
     ];
     const untouched = await snapshotState();
-    const plan = await operator.must(["reset", "first", "--destroy-cluster", "--dry-run"]);
+    const plan = await operator.must(["reset", "first", "--destroy-cluster", "--dry-run"], BOOT_MS);
     expect(plan).toMatch(/erased:\n +- the configuration of node node1 in cluster demo/);
     expect(plan).toMatch(/kept:\n[^:]*\n +- array data on /);
-    const alone = await operator.cctl(["reset", "first", "--yes", "--confirm", "node1"]);
+    const alone = await operator.cctl(["reset", "first", "--yes", "--confirm", "node1"], BOOT_MS);
     expect([alone.exitCode, alone.stderr]).toEqual([1, expect.stringContaining("this is the only controller")]);
-    const other = await operator.cctl(["reset", "first", "--destroy-cluster", "--yes", "--confirm", "node2"]);
+    const other = await operator.cctl(["reset", "first", "--destroy-cluster", "--yes", "--confirm", "node2"], BOOT_MS);
     expect([other.exitCode, other.stderr]).toEqual([1, expect.stringContaining("does not match the host name node1")]);
     expect(await snapshotState()).toEqual(untouched);
-  }, 300_000);
+  }, SERVICE_MS);
 });
 
 describe("reset with its data disks kept", () => {
@@ -133,11 +137,14 @@ describe("reset with its data disks kept", () => {
     expect(await shell.must("cat /proc/mdstat 2>/dev/null | grep -c raid1 || true")).toBe("0");
     expect((await shell.run("ip link show wg0")).exitCode).not.toBe(0);
     expect((await readUnitRunState(shell, K0S_UNIT)).activeState).toBe("inactive");
-    // A node that is claimed without a document must do nothing.
-    await Bun.sleep(20_000);
-    const node = await operator.status("second");
-    expect([node?.bootstrapped, node?.storage.arrays]).toEqual([false, []]);
-    expect(await shell.must("cat /run/corium/bootstrap.json")).toContain("waiting for a new document");
+    // A node that is claimed without a document must do nothing. The claim restarts bootstrap, which then exits.
+    await shell.must(
+      `until grep -qs 'waiting for a new document' /run/corium/bootstrap.json &&
+         systemctl is-active -q corium-bootstrap; do sleep 3; done`,
+      BOOT_MS,
+    );
+    const node = await readStatus("second");
+    expect([node.bootstrapped, node.storage.arrays]).toEqual([false, []]);
     expect(await shell.must(printArrayUuid("data-a"))).toBe(before.array);
   }, 1_500_000);
 
@@ -165,6 +172,6 @@ describe("reset with its data disks wiped", () => {
       expect([serial, left]).toEqual([serial, ""]);
     }
     expect(await shell.must("ls -A /var/lib/k0s")).toBe("");
-    expect(await operator.status("third")).toMatchObject({ bootstrapped: false });
+    expect(await readStatus("third")).toMatchObject({ bootstrapped: false });
   }, 1_500_000);
 });
