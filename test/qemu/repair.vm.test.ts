@@ -1,4 +1,4 @@
-// budget: 2400 s
+// budget: 2700 s
 /** Damages the filesystems of a data array and a data disk, and repairs them in the rescue menu as a user would. */
 import { afterAll, expect } from "bun:test";
 import { createTestSequence } from "../support/sequence.ts";
@@ -32,6 +32,9 @@ afterAll(() => node.close());
 const run = (script: string): Promise<string> => node.shell.must(script, TIMEOUT_MS);
 const type = (line: string, expected: RegExp) => createConsoleTypist(node, TIMEOUT_MS)(line, expected);
 
+const waitForMountJobs = (): Promise<string> =>
+  run('while [ -n "$(systemctl show -P Job var-lib-k0s.mount srv-media.mount)" ]; do sleep 3; done');
+
 async function reboot(): Promise<void> {
   node.console.skip();
   await run("systemctl --no-block reboot");
@@ -55,7 +58,8 @@ step("a node whose array has a damaged filesystem reports it, and does not start
   await reboot();
   await node.console.expect(/phase: in-service/, TIMEOUT_MS);
   await node.shell.waitReady(TIMEOUT_MS);
-  await run('while [ -n "$(systemctl show -P Job var-lib-k0s.mount)" ]; do sleep 3; done');
+  await waitForMountJobs();
+  await node.operator.waitInService("node1", TIMEOUT_MS);
   expect((await node.operator.cctl(["status", "node1"], TIMEOUT_MS)).stdout).toMatch(/\/var\/lib\/k0s.*not mounted/);
   const warnings = await node.operator.must(["logs", "node1", "--boot", "--level", "warning"], TIMEOUT_MS);
   expect(warnings).toMatch(/fsck/);
@@ -65,6 +69,10 @@ step("a node whose array has a damaged filesystem reports it, and does not start
 step("the rescue menu repairs the ext4 filesystem, and the XFS filesystem that is still mounted", async () => {
   await reboot();
   await bootRescueMenu(node, TIMEOUT_MS);
+  // The menu appears before the data disks are ready, and inspects them again on Enter.
+  await node.shell.waitReady(TIMEOUT_MS);
+  await waitForMountJobs();
+  await type("", MENU);
   expect(await repair(/ext4 for \/var\/lib\/k0s: not mounted/)).toMatch(/^repaired\s+\S+ was checked/m);
   expect(await repair(/xfs for \/srv\/media: mounted/)).toMatch(/^repaired\s+\S+ was checked/m);
 });
