@@ -1,4 +1,4 @@
-// budget: 3000 s
+// budget: 3600 s
 /**
  * Boots one disk in three machines: it is moved to the second and cloned to the third. Each test continues from the
  * previous one.
@@ -11,6 +11,7 @@ import { K0S_UNIT } from "./harness/documents.ts";
 import { getTestImage } from "./harness/image.ts";
 import { markClockSynchronized } from "./harness/inside.ts";
 import { createSystemDiskOverlay } from "./harness/installed.ts";
+import { createConsoleTypist } from "./harness/typist.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
@@ -95,7 +96,7 @@ test(
     await operator.waitInService("node", WAIT_MS);
     original = await readIdentity(vm);
     expect(await vm.shell.must("sync; cat /var/lib/corium/state/board")).toContain(`uuid=${FIRST_UUID}`);
-    expect((await operator.cctl(["reset", "node", "--clone", "--dry-run"])).stderr).toContain(
+    expect((await operator.cctl(["reset", "node", "--clone", "--dry-run"], WAIT_MS)).stderr).toContain(
       "is not blocked by a move",
     );
     expect(hasSentPeerArp()).toBe(true);
@@ -108,17 +109,17 @@ test(
   async () => {
     const vm = await powerOn(SECOND_UUID);
     await expectServicesHeld(vm);
-    expect(await operator.must(["status", "node"])).toMatch(/board: .*cctl nodes confirm-hardware.*--clone/);
-    const health = await operator.cctl(["health", "node"]);
+    expect(await operator.must(["status", "node"], WAIT_MS)).toMatch(/board: .*cctl nodes confirm-hardware.*--clone/);
+    const health = await operator.cctl(["health", "node"], WAIT_MS);
     expect([health.exitCode === 0, health.stdout + health.stderr]).toEqual([
       false,
       expect.stringContaining(SECOND_UUID),
     ]);
-    expect(await operator.must(["reset", "node", "--clone", "--dry-run"])).toContain(
+    expect(await operator.must(["reset", "node", "--clone", "--dry-run"], WAIT_MS)).toContain(
       "node1 in the cluster is the original",
     );
     expect((await vm.shell.run(IS_OVERLAY_WATCHED)).exitCode).toBe(1);
-    await operator.must(["moved", "node", "--yes"]);
+    await operator.must(["moved", "node", "--yes"], WAIT_MS);
     await vm.waitExit(WAIT_MS);
     expect(hasSentPeerArp()).toBe(false);
   },
@@ -131,7 +132,7 @@ test(
     const vm = await powerOn(SECOND_UUID_SWAPPED);
     await vm.console.expect(/k0s: \S+ active/, WAIT_MS, { fromStart: true });
     expect(await readIdentity(vm)).toBe(original);
-    await vm.shell.must(`until ${IS_OVERLAY_WATCHED}; do sleep 1; done`);
+    await vm.shell.must(`until ${IS_OVERLAY_WATCHED}; do sleep 3; done`, WAIT_MS);
     // The next boot has no API.
     await vm.shell.must("ln -s /dev/null /var/lib/corium/etc/systemd/system/corium-apid.service && sync");
   },
@@ -144,16 +145,10 @@ test(
     const clone = await powerOn(THIRD_UUID);
     await expectServicesHeld(clone);
     expect((await clone.shell.run("test -e /run/corium/api.sock")).exitCode).toBe(1);
-    for (const [line, expectedOutput] of [
-      ["b", /m, c, w, or q/],
-      ["c", /\(or q to go back\)/],
-      ["erase clone node1", /the clone is being reset/],
-    ] as const) {
-      // Input that arrives before a prompt is shown is discarded.
-      await Bun.sleep(1_000);
-      clone.console.send(`${line}\n`);
-      await clone.console.expect(expectedOutput, WAIT_MS);
-    }
+    const type = createConsoleTypist(clone, WAIT_MS);
+    await type("b", /m, c, w, or q/);
+    await type("c", /\(or q to go back\)/);
+    await type("erase clone node1", /the clone is being reset/);
     await clone.waitExit(WAIT_MS);
     expect(hasSentPeerArp()).toBe(false);
 

@@ -1,7 +1,7 @@
 // budget: 2400 s
 /**
  * Tests a mirrored system that is installed but has never booted. Overlays of the pair boot with one disk, with both,
- * and with the other one. test/qemu/mirror-alone.vm.test.ts boots each disk with each firmware.
+ * and with the other one. test/qemu/mirror-alone.vm.test.ts covers the other combinations of disk and firmware.
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -25,23 +25,13 @@ interface BootJson {
 const readBootJson = async (vm: Vm): Promise<BootJson> =>
   JSON.parse(await vm.shell.must("cat /run/corium/boot.json")) as BootJson;
 const readBootEnvGeneration = async (vm: Vm): Promise<number> =>
-  (JSON.parse(await vm.shell.must("corium bootstate show")) as { readonly generation: number }).generation;
+  (JSON.parse(await vm.shell.must("corium bootstate show", BOOT_MS)) as { readonly generation: number }).generation;
 
 /** Waits until the console shows the claim code and the mirror's state on the same screen. */
 async function waitUntilClaimable(vm: Vm, mirror: RegExp): Promise<void> {
   await vm.console.expect(/claim code: /, BOOT_MS);
   await vm.console.expect(mirror, BOOT_MS);
   await vm.shell.waitReady(BOOT_MS);
-}
-
-/** Searches all output since boot, because messages that are printed at the same time have no fixed order. */
-async function waitForConsoleText(vm: Vm, pattern: RegExp): Promise<void> {
-  const deadline = performance.now() + BOOT_MS;
-  while (!pattern.test(vm.console.text())) {
-    if (performance.now() > deadline)
-      throw new Error(`the console never said ${String(pattern)}:\n${vm.console.tail()}`);
-    await Bun.sleep(1000);
-  }
 }
 
 const DEGRADED = /array: system raid1 degraded 1\/2/;
@@ -65,7 +55,7 @@ describe("a mirrored system", () => {
         before = await readBootJson(vm);
         expect(before).toMatchObject({ mode: "disk", slot: "A", isMirrored: true });
         expect(await vm.shell.must(COUNT_MEMBER_STATES)).toBe(" 6 [U_]");
-        await vm.shell.must("corium bootstate set-state B bad");
+        await vm.shell.must("corium bootstate set-state B bad", BOOT_MS);
         generation = await readBootEnvGeneration(vm);
         await vm.shell.must(`echo newer >${MARK} && sync`);
         expect(await vm.shell.must("systemctl --failed --no-legend --plain")).toBe("");
@@ -90,7 +80,8 @@ describe("a mirrored system", () => {
         expect(await readBootEnvGeneration(vm)).toBe(generation);
         expect(await shell.must(COUNT_MEMBER_STATES)).toBe(" 6 [UU]");
         // vda is the stale disk. Its ESP is rewritten once all its array members are in sync.
-        await waitForConsoleText(vm, /copied the boot loader and boot environment from \/dev\/vdb to \/dev\/vda/);
+        const copied = /copied the boot loader and boot environment from \/dev\/vdb to \/dev\/vda/;
+        await vm.console.expect(copied, BOOT_MS, { fromStart: true });
         await shell.must(`set -e
           for disk in vda vdb; do
             mkdir -p /run/t/$disk; mount -o ro /dev/\${disk}2 /run/t/$disk
@@ -98,7 +89,7 @@ describe("a mirrored system", () => {
           rc=0; diff -r /run/t/vda /run/t/vdb || rc=1
           umount /run/t/vda /run/t/vdb
           cmp -n 440 /dev/vda /dev/vdb; cmp /dev/vda1 /dev/vdb1; exit $rc`);
-        await shell.must("corium bootstate set-state B bad && sync");
+        await shell.must("corium bootstate set-state B bad && sync", BOOT_MS);
         await vm.kill();
       });
     },

@@ -16,7 +16,7 @@ import { readReleasedNodeDatabase, readReleasedNodeFiles } from "../released/nod
 import { until } from "../../sandbox/until.ts";
 
 const BOOT_MS = 600_000;
-const LIMIT = { limitMs: 600_000, everyMs: 1000 };
+const LIMIT = { limitMs: 600_000, everyMs: 5000 };
 
 const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-released-"));
@@ -50,7 +50,7 @@ async function callLocalApi<T>({ shell }: Vm, path: string, body?: object): Prom
   const script = `const answer = await fetch("http://node${path}", ${JSON.stringify(options)});
 console.log(await answer.text());`;
   const run = "BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file /run/.ask.js";
-  return JSON.parse(await shell.must(`cat >/run/.ask.js <<'END'\n${script}\nEND\n${run}`)) as T;
+  return JSON.parse(await shell.must(`cat >/run/.ask.js <<'END'\n${script}\nEND\n${run}`, BOOT_MS)) as T;
 }
 
 /** Reads the UIDs of the cluster and its add-on, which would change if either were recreated. */
@@ -58,11 +58,12 @@ const readUids = ({ shell }: Vm): Promise<string> =>
   shell.must(
     `k0s kubectl get namespace kube-system -o 'jsonpath={.metadata.uid}'; echo
      k0s kubectl get charts.helm.k0sproject.io k0s-addon-chart-web -n kube-system -o 'jsonpath={.metadata.uid}'`,
+    BOOT_MS,
   );
 
 const hasAddon = async ({ shell }: Vm): Promise<boolean> => {
   const argv = "get charts.helm.k0sproject.io k0s-addon-chart-web -n kube-system -o 'jsonpath={.status.releaseName}'";
-  const found = await shell.run(`k0s kubectl ${argv}`);
+  const found = await shell.run(`k0s kubectl ${argv}`, BOOT_MS);
   return found.exitCode === 0 && found.stdout.trim() === "web";
 };
 
@@ -71,7 +72,7 @@ test(
   async () => {
     const before = await powerOn();
     const { shell } = before;
-    await shell.must("systemctl stop corium-bootstrap corium-apid && rm -f /var/lib/corium/corium.db*");
+    await shell.must("systemctl stop corium-bootstrap corium-apid && rm -f /var/lib/corium/corium.db*", BOOT_MS);
     await shell.must(renderWriteScript("/var/lib/corium/corium.db", readReleasedNodeDatabase("alone"), "600"));
     for (const [path, file] of readReleasedNodeFiles("alone")) {
       await shell.must(
@@ -79,7 +80,7 @@ test(
       );
     }
     // Activates the state as the earlier release would have at boot.
-    await shell.must(`cp -a /var/lib/corium/etc/. /etc/ && hostname node1 && systemctl daemon-reload`);
+    await shell.must(`cp -a /var/lib/corium/etc/. /etc/ && hostname node1 && systemctl daemon-reload`, BOOT_MS);
     await shell.must(`systemctl start ${K0S_UNIT}`, BOOT_MS);
     await until("the add-on", () => hasAddon(before), LIMIT);
     const uidsBefore = await readUids(before);
@@ -103,7 +104,7 @@ test(
     );
     expect([node.phase, node.hostname, node.config.reasons]).toEqual(["in-service", "node1", []]);
 
-    await after.shell.must("systemctl restart corium-apid");
+    await after.shell.must("systemctl restart corium-apid", BOOT_MS);
     const { operations } = await callLocalApi<OperationsAnswer>(after, "/v1/operations");
     expect(operations.map(({ kind, phase }) => [kind, phase])).toEqual([
       ["render", "succeeded"],

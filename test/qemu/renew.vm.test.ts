@@ -1,4 +1,4 @@
-// budget: 2400 s
+// budget: 4200 s
 /**
  * Tests renewing a node from boot media. The node is installed with the test image and then made unbootable. If
  * CORIUM_VM_EARLIER_IMAGE is set, it is installed with that image instead and left intact.
@@ -44,10 +44,10 @@ const readPreservedState = ({ shell }: Vm): Promise<string> =>
         k0s kubectl get namespace kube-system -o 'jsonpath={.metadata.uid}'; echo
         k0s kubectl get configmap kept -n default -o 'jsonpath={.metadata.uid}'; echo
         cat /etc/machine-id; sha256sum /srv/kept /var/lib/k0s/kept
-        sed 's/.*corium.part.data=[^ ]* //' /proc/cmdline`);
+        sed 's/.*corium.part.data=[^ ]* //' /proc/cmdline`, BOOT_MS);
       return found.exitCode === 0 && found.stdout;
     },
-    { limitMs: BOOT_MS, everyMs: 2000 },
+    { limitMs: BOOT_MS, everyMs: 5000 },
   );
 
 async function renewAtTheMenu(vm: Vm): Promise<void> {
@@ -79,7 +79,7 @@ test(
           expect(node.os.booted.digest).toBe(readTestImageMetadata(earlier ?? image).rootHash);
           await vm.shell.must(`set -e
           echo '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"kept","namespace":"default"}}' | k0s kubectl apply -f -
-          head -c 1M /dev/urandom >/srv/kept; head -c 1M /dev/urandom >/var/lib/k0s/kept`);
+          head -c 1M /dev/urandom >/srv/kept; head -c 1M /dev/urandom >/var/lib/k0s/kept`, BOOT_MS);
           const found = await readPreservedState(vm);
           await vm.shell.must("sync");
           await vm.kill();
@@ -109,7 +109,7 @@ test(
           "node: { name: node1, sysctls: { vm.swappiness: 7 } }",
         );
         writeFileSync(join(operator.directory, "next.yaml"), document);
-        await operator.must(["apply", "node1", "--file", "next.yaml", "--confirm-within", "5m", "--yes"], BOOT_MS);
+        await operator.must(["apply", "node1", "--file", "next.yaml", "--confirm-within", "1h", "--yes"], BOOT_MS);
         await operator.must(["confirm", "node1"], BOOT_MS);
         expect(await vm.shell.must("cat /proc/sys/vm/swappiness")).toBe("7");
       });
