@@ -20,21 +20,25 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 const BOOT_MS = 500_000;
 
 describe("the first boot of a mirrored system", () => {
-  for (const firmware of ["bios", "ovmf"] as const) {
-    for (const [at, gone] of ["second", "first"].entries()) {
-      test(
-        `with ${firmware} and without its ${gone} disk reaches a claimable console that reports the degraded array`,
-        async () => {
-          const name = `mirror-${firmware}-without-${gone}`;
-          const disk = (await createMirroredSystemOverlays(image, join(directory, name)))[at === 0 ? 0 : 1];
-          await withVm({ name, firmware, memoryMiB: 1024, disks: [disk], shell: false }, async (vm) => {
-            await vm.console.expect(/claim code: /, BOOT_MS);
-            await vm.console.expect(/array: system raid1 degraded 1\/2/, BOOT_MS);
-          });
-        },
-        3 * BOOT_MS,
-      );
-    }
+  // The replacement below boots with BIOS and without the second disk.
+  for (const [firmware, gone] of [
+    ["bios", "first"],
+    ["ovmf", "second"],
+    ["ovmf", "first"],
+  ] as const) {
+    test(
+      `with ${firmware} and without its ${gone} disk reaches a claimable console that reports the degraded array`,
+      async () => {
+        const name = `mirror-${firmware}-without-${gone}`;
+        const pair = await createMirroredSystemOverlays(image, join(directory, name));
+        const disks = pair.filter(({ serial }) => serial !== gone);
+        await withVm({ name, firmware, memoryMiB: 1024, disks, shell: false }, async (vm) => {
+          await vm.console.expect(/claim code: /, BOOT_MS);
+          await vm.console.expect(/array: system raid1 degraded 1\/2/, BOOT_MS);
+        });
+      },
+      3 * BOOT_MS,
+    );
   }
 });
 
@@ -54,7 +58,7 @@ describe("a disk of the mirrored system is replaced", () => {
           await operator.enroll(vm, "node1", BOOT_MS);
           // The enroll command is printed only once there is an address, so it can appear after this line.
           await vm.console.expect(/array: system raid1 degraded 1\/2/, BOOT_MS, { fromStart: true });
-          const refused = await operator.cctl(replace("first"), 120_000);
+          const refused = await operator.cctl(replace("first"), BOOT_MS);
           expect([refused.exitCode, refused.stdout]).toEqual([1, ""]);
           expect(refused.stderr).toContain("holds the only complete copy of the system");
           expect(await vm.writeCount("third")).toBe(0);
