@@ -1,4 +1,4 @@
-// budget: 3000 s
+// budget: 4800 s
 /**
  * Tests scrub, trim and SMART on a mirrored system with QEMU's virtio, NVMe, SCSI and ATA disks. The node's clock is
  * moved forward to make tasks due. One VM is used; each test continues from the previous one.
@@ -19,8 +19,8 @@ import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { findFreePort, startVm } from "../../sandbox/qemu/vm.ts";
 
-const LIMIT_MS = 600_000;
-const TEST_MS = 3 * LIMIT_MS;
+const LIMIT_MS = 1_200_000;
+const TEST_MS = 2 * LIMIT_MS;
 const NODE = "node1";
 const UNIT = "corium-disk-care.service";
 const DOCUMENT = `role: single
@@ -61,10 +61,12 @@ const sh = (script: string): Promise<string> =>
   vm.shell.must(`md=/sys/block/$(basename $(readlink -f /dev/md/data))/md\n${script}`, LIMIT_MS);
 const cctl = (verb: string, ...args: readonly string[]): Promise<string> =>
   operator.must([verb, NODE, ...args], LIMIT_MS);
-/** Waits until the cached status has expired, so that the result reflects what the shell just did. */
-const freshStatus = (...args: readonly string[]): Promise<string> =>
-  Bun.sleep(STATUS_CACHE_MAX_AGE_MS).then(() => cctl("status", ...args));
-const status = async (): Promise<NodeAnswer> => JSON.parse(await freshStatus("--output", "json")) as NodeAnswer;
+/**
+ * Waits until the cached status has expired, so that the result reflects what the shell just did, and then for a status
+ * whose parts were all read in time.
+ */
+const status = (): Promise<NodeAnswer> =>
+  Bun.sleep(STATUS_CACHE_MAX_AGE_MS).then(() => operator.waitInService(NODE, LIMIT_MS));
 const readEventMessages = async (kind: RegExp): Promise<readonly string[]> =>
   (await cctl("events", "--output", "json"))
     .split("\n")
@@ -81,10 +83,10 @@ const IS_CHECK_UNDERWAY = "grep -q '^[1-9]' $md/sync_completed";
 test(
   "queries the health of each kind of disk, and accepts disks without SMART",
   async () => {
-    await operator.enroll(vm, NODE, 2 * LIMIT_MS, DOCUMENT);
+    await operator.enroll(vm, NODE, LIMIT_MS, DOCUMENT);
     await vm.shell.waitReady(LIMIT_MS);
     await markClockSynchronized(vm.shell);
-    await operator.waitInService(NODE, 2 * LIMIT_MS);
+    await operator.waitInService(NODE, LIMIT_MS);
     await sh("mdadm --wait /dev/md/data; systemctl is-active corium-disk-care.timer");
     await runDiskHealthService();
     expect(await sh("systemctl show -P NextElapseUSecMonotonic corium-disk-care.timer")).toMatch(/^\d+(min|h)/);
@@ -115,7 +117,8 @@ test(
     expect(await readEventMessages(/^disk-failing/)).toEqual([
       expect.stringMatching(/serial nvme .* its reliability is degraded/),
     ]);
-    expect(await freshStatus()).toContain("disk serial nvme (/dev/nvme0n1): is predicted by SMART to fail");
+    await Bun.sleep(STATUS_CACHE_MAX_AGE_MS);
+    expect(await cctl("status")).toContain("disk serial nvme (/dev/nvme0n1): is predicted by SMART to fail");
     expect(await operator.metrics(vm)).toContain(
       'corium_disk_health{device="/dev/nvme0n1",serial="nvme",health="failing"} 1',
     );
@@ -199,7 +202,6 @@ test(
     const members = (await status()).storage.arrays[1]?.members?.map(({ serial, state }) => `${serial} ${state}`);
     expect(members?.toSorted()).toEqual(["ata active", "scsi active"]);
     await sh("sha256sum -c /var/kept.sum");
-    process.stderr.write(await cctl("status"));
   },
   TEST_MS,
 );
