@@ -1,4 +1,4 @@
-// budget: 4800 s
+// budget: 5400 s
 /** Boots the disk image of a release as a hypervisor does: on a larger disk, with a NoCloud seed in the CD drive. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -9,6 +9,7 @@ import { readBuiltImage } from "../../iso/build/release/files.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmOptions } from "../../sandbox/qemu/options.ts";
 import { findFreePort, startVm, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
+import { until } from "../../sandbox/until.ts";
 import { proxmoxSeedFiles, terraformUserData } from "../support/seeds.ts";
 import { BRIDGE_MACHINE, checkBridgeAndRollback } from "./bridge.ts";
 import { checkHardwareReport, checkSerialPortIsLeftAlone, HARDWARE_QEMU_ARGS } from "./disk-image/hardware.ts";
@@ -56,6 +57,16 @@ async function createMachine(
   };
 }
 
+/** A node is in service as soon as its API responds after a reboot, which is before k0s runs. */
+async function expectHealthy(name: string): Promise<void> {
+  const isHealthy = async () => (await operator.status(name))?.health.verdict === "healthy";
+  await until(`${name} to be healthy`, isHealthy, { limitMs: TIMEOUT_MS, everyMs: 3000 }).catch(
+    async (cause: unknown) => {
+      throw new Error(await operator.must(["status", name], TIMEOUT_MS), { cause });
+    },
+  );
+}
+
 /** Waits until the node is in service, and returns its identity and the size of its data filesystem. */
 const boot = (name: string, machine: VmOptions) =>
   withVm(machine, async (vm) => {
@@ -65,9 +76,9 @@ const boot = (name: string, machine: VmOptions) =>
     await markClockSynchronized(shell);
     await shell.must("until ss -Hltn | grep -q :7443; do sleep 1; done", TIMEOUT_MS);
     await operator.must(["trust", `127.0.0.1:${vm.port(7443)}`, "--fingerprint", fingerprint, "--name", name]);
-    const { machineID, health } = await operator.waitInService(name, TIMEOUT_MS);
+    const { machineID } = await operator.waitInService(name, TIMEOUT_MS);
     expect(await shell.must("hostname")).toBe(name);
-    expect(health.checks.filter(({ ok }) => !ok)).toEqual([]);
+    await expectHealthy(name);
     expect(await shell.must("systemctl --failed --no-legend")).toBe("");
     expect(await shell.must("sfdisk --verify /dev/vda 2>&1")).toContain("No errors detected");
     const activeEntry = await shell.must(`od -An -v -tx1 -j${MBR_ACTIVE_ENTRY_OFFSET} -N16 /dev/vda | tr -d ' '`);
@@ -134,6 +145,7 @@ describe("a disk image whose seed has a static address", () => {
   }
 
   async function expectInService(): Promise<void> {
+    await expectHealthy(name);
     const node = await operator.waitInService(name, TIMEOUT_MS);
     expect(node).toMatchObject({ hostname: name, config: { state: "in-sync" } });
     await expectSeedNetwork();
@@ -148,6 +160,8 @@ describe("a disk image whose seed has a static address", () => {
       machine = await createMachine(name, "bios", proxmoxSeedFiles(settings));
       apiPort = await findFreePort();
       await powerOn({});
+      // The node accepts no document while it applies the seed's addresses.
+      await vm.shell.must(`until grep -Eqs '"idle"|"waiting"' /run/corium/bootstrap.json; do sleep 3; done`, TIMEOUT_MS);
       await claim(name, userData);
       await expectInService();
     },
