@@ -195,8 +195,10 @@ describe("encrypted volumes", () => {
     await powerOff();
     const { shell } = await boot("tpm-b");
     // Both volumes are locked early in a boot.
-    const locked = await until("running with attic open", (node) => stateOf(node, "attic") === "open");
-    expect(stateOf(locked, "vault")).toBe("locked");
+    const locked = await until(
+      "running with vault locked and attic open",
+      (node) => stateOf(node, "vault") === "locked" && stateOf(node, "attic") === "open",
+    );
     expect(locked.health.checks).toContainEqual({
       name: "volume vault",
       ok: false,
