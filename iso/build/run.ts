@@ -87,6 +87,14 @@ export function logBuildProgress(text: string): void {
   process.stdout.write(formatTimedLine(text));
 }
 
+/** The name of an unfinished stage ends with the process ID of its build. */
+function removePartialsOfDeadBuilds(directory: string): void {
+  for (const entry of readdirSync(directory)) {
+    if (entry.startsWith(".partial-") && !existsSync(`/proc/${entry.split("-").at(-1)}`))
+      rmSync(join(directory, entry), { recursive: true, force: true });
+  }
+}
+
 /**
  * Returns the cached result of a build stage, building it first if needed. `make` fills a temporary path, which is
  * renamed once it is complete.
@@ -107,15 +115,16 @@ export function runCachedStage(
   }
   const startMs = performance.now();
   logBuildProgress(`${name}: preparing`);
-  const partial = join(directory, `.partial-${name}-${key}`);
+  removePartialsOfDeadBuilds(directory);
+  const partial = join(directory, `.partial-${name}-${key}-${process.pid}`);
   rmSync(partial, { recursive: true, force: true });
   try {
     make(partial);
-  } catch (error) {
+    // A concurrent build may have finished the same stage first, and may already be using its result.
+    if (!existsSync(path)) renameSync(partial, path);
+  } finally {
     rmSync(partial, { recursive: true, force: true });
-    throw error;
   }
-  renameSync(partial, path);
   utimesSync(path, new Date(), new Date());
   logBuildProgress(`${name}: ready in ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
   const entries = readdirSync(directory)
