@@ -1,26 +1,33 @@
+// budget: 3600 s
 /** Tests an upgrade to the next Kubernetes minor version, which cannot be rolled back, on a mirrored system. */
-import { expect } from "bun:test";
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { version as THIS_VERSION } from "../../../lib/core/version.ts";
-import { getTestImage } from "./image.ts";
-import { createMirroredSystemOverlays } from "./installed.ts";
-import { createTestCctlUser } from "../../../sandbox/qemu/node.ts";
-import { openVmNodeOnDisks } from "./one-node.ts";
-import { buildTestRelease, NEXT_RELEASE_EDITS, NEXT_K0S_MINOR_EDITS } from "./releases.ts";
-import { createUpgradeDataDisks, UPGRADE_TIMEOUT_MS, wrapUpgradeTestNode } from "./upgraded-node.ts";
-import { withVm } from "../../../sandbox/qemu/vm.ts";
+import { version as THIS_VERSION } from "../../lib/core/version.ts";
+import { getTestImage } from "./harness/image.ts";
+import { createMirroredSystemOverlays } from "./harness/installed.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
+import { openVmNodeOnDisks } from "./harness/one-node.ts";
+import { buildTestRelease, NEXT_RELEASE_EDITS, NEXT_K0S_MINOR_EDITS } from "./harness/releases.ts";
+import { createUpgradeDataDisks, UPGRADE_TIMEOUT_MS, wrapUpgradeTestNode } from "./harness/upgraded-node.ts";
+import { withVm } from "../../sandbox/qemu/vm.ts";
 
-export async function expectMirroredMinorUpgrade(directory: string): Promise<void> {
-  const name = "upgrade-mirrored";
-  const nodeDirectory = join(directory, name);
-  const [first, second] = await createMirroredSystemOverlays(await getTestImage(), nodeDirectory);
-  const data = await createUpgradeDataDisks(nodeDirectory);
+setDefaultTimeout(2 * UPGRADE_TIMEOUT_MS);
+
+const directory = mkdtempSync(join(tmpdir(), "corium-upgrade-mirror-"));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+test("a mirrored system takes the next minor version of k0s after a backup, and its second disk boots it alone", async () => {
+  const name = "upgrade-mirror";
+  const [first, second] = await createMirroredSystemOverlays(await getTestImage(), directory);
+  const data = await createUpgradeDataDisks(directory);
   const { node, start, cctl, status, belongings, told } = wrapUpgradeTestNode(
     await openVmNodeOnDisks({ name, disks: [first, second, ...data] }, await createTestCctlUser()),
   );
   try {
     const [next] = await Promise.all([
-      buildTestRelease(nodeDirectory, "5.0.0-dev", { edits: [...NEXT_RELEASE_EDITS, ...NEXT_K0S_MINOR_EDITS] }),
+      buildTestRelease(directory, "5.0.0-dev", { edits: [...NEXT_RELEASE_EDITS, ...NEXT_K0S_MINOR_EDITS] }),
       start(),
     ]);
     const before = await belongings();
@@ -47,4 +54,4 @@ export async function expectMirroredMinorUpgrade(directory: string): Promise<voi
     });
     expect(slot).toBe("B");
   });
-}
+});
