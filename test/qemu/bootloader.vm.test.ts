@@ -6,11 +6,10 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { BootloaderAnswer } from "../../api/upgrade.ts";
 import { renderInstalledGrubConfig } from "../../iso/grub.ts";
-import { until } from "../../sandbox/until.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { createRawImage, writeImageBytes } from "./harness/disk.ts";
-import { BOOT_TIMEOUT_MS, createEncryptedVmNode } from "./harness/encrypted-node.ts";
-import { getTestImage, readTestImageMetadata } from "./harness/image.ts";
+import { BOOT_TIMEOUT_MS, UPGRADE_TIMEOUT_MS, createEncryptedVmNode } from "./harness/encrypted-node.ts";
+import { readTestImageMetadata } from "./harness/image.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 import { ReplayedImage } from "./harness/replayed-image.ts";
 import { countLoggedEntries, readWriteLog } from "./harness/write-log.ts";
@@ -24,10 +23,10 @@ install: { disk: { serial: system }, encrypt: tpm2 }
 const MIB = 1024 * 1024;
 const [ESP_START, ESP_BYTES] = [2 * MIB, 512 * MIB];
 const ESP_PATHS = ["BOOT/BOOTX64.EFI", "BOOT/grubx64.efi", "debian/grub.cfg"].map((path) => `::/EFI/${path}`);
-const POLLING = { limitMs: 300_000, everyMs: 2_000 };
 const MARKER = "this is the next boot loader";
 
-const image = await getTestImage();
+const node = await createEncryptedVmNode("bootloader");
+const image = await node.buildImage();
 const readBootFile = (name: string): Buffer => readFileSync(join(readTestImageMetadata(image).bootFiles, name));
 
 /** A signature does not cover the checksum in the PE header, so the changed program still passes Secure Boot. */
@@ -44,7 +43,6 @@ const NEW = {
   "grub.cfg": Buffer.from(`${renderInstalledGrubConfig("amd64")}echo "${MARKER}"\n`),
 };
 
-const node = await createEncryptedVmNode("bootloader");
 const { operator } = node;
 const disk = { serial: "system", path: createRawImage(join(operator.directory, "system.raw"), 6144), bootIndex: 0 };
 const writeLog = join(operator.directory, "writes.log");
@@ -70,9 +68,8 @@ function identifyBootloader(esp = `${disk.path}@@${ESP_START}`): "old" | "new" |
 async function waitForSlot(slot: "A" | "B"): Promise<BootloaderAnswer | undefined> {
   const { encryption, os } = await node.waitInService();
   expect([os.booted.slot, encryption]).toMatchObject([slot, { unlockedBy: "tpm", isSecureBoot: true }]);
-  const read = async () => (await operator.status("node1"))?.bootloader;
-  await until("the state of the boot loader", async () => (await read()) !== undefined, POLLING);
-  return read();
+  const status = await node.waitForStatus("the state of the boot loader", ({ bootloader }) => bootloader !== undefined);
+  return status.bootloader;
 }
 
 const update = () => operator.must(["bootloader", "update", "node1", "--yes"], BOOT_TIMEOUT_MS);
@@ -87,7 +84,7 @@ step("an installation with Secure Boot on writes the image's boot loader", async
 
 step("after an upgrade, a new shim waits for the operator and the ESP keeps the old one", async () => {
   const next = await nextRelease;
-  await operator.must(["upgrade", "node1", next.path, "--yes"], BOOT_TIMEOUT_MS);
+  await operator.must(["upgrade", "node1", next.path, "--yes"], UPGRADE_TIMEOUT_MS);
   expect(await waitForSlot("B")).toEqual({ state: "waiting", tpmBound: { hasSystem: true, volumes: [] } });
   expect(await operator.must(["status", "node1"])).toContain("run cctl bootloader update node1");
   expect(identifyBootloader()).toBe("old");
@@ -137,8 +134,7 @@ step("the node boots after such a power loss, and the repeated update boots the 
 step("a file that is not measured into PCR 7 is replaced unattended", async () => {
   await node.run("mount /dev/vda2 /mnt && echo '# edited' >>/mnt/EFI/debian/grub.cfg && umount /mnt");
   await node.run("systemctl restart corium-apid");
-  const isUpdated = async () => (await operator.status("node1"))?.bootloader?.state === "updated";
-  await until("the update of the boot loader", isUpdated, POLLING);
+  await node.waitForStatus("the update of the boot loader", ({ bootloader }) => bootloader?.state === "updated");
   expect(identifyBootloader()).toBe("new");
 });
 

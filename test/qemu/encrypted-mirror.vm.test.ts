@@ -5,12 +5,12 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { deriveAgeRecipients, generateAgeIdentity } from "../../lib/archive/age.ts";
 import { version as THIS_VERSION } from "../../lib/core/version.ts";
-import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
+import { DISABLE_ASLR_ARGUMENT, type VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import type { Vm } from "../../sandbox/qemu/vm.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { createQcow2Image, runHostTool } from "./harness/disk.ts";
-import { BOOT_TIMEOUT_MS, LOCKED_MENU_PATTERN, createEncryptedVmNode } from "./harness/encrypted-node.ts";
-import { buildTestImage, getTestImage } from "./harness/image.ts";
+import { BOOT_TIMEOUT_MS, LOCKED_MENU_PATTERN, UPGRADE_TIMEOUT_MS, createEncryptedVmNode } from "./harness/encrypted-node.ts";
+import { buildTestImage } from "./harness/image.ts";
 import { addOverlay, corruptPartitions, listWrittenPartitions } from "./harness/partitions.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 
@@ -19,13 +19,16 @@ const { operator } = node;
 const ageKey = await generateAgeIdentity();
 const recipients = await deriveAgeRecipients(ageKey);
 writeFileSync(join(operator.directory, "age.key"), ageKey.reveal(), { mode: 0o600 });
-const image = await getTestImage(`role: single
+const DOCUMENT = `role: single
 cluster: { name: ship }
 node: { name: node1 }
 api: { enabled: true, operatorCA: ${JSON.stringify(await Bun.file(join(operator.directory, "store/operator-ca.pem")).text())} }
 backup: { enabled: true, recipients: ${JSON.stringify(recipients.ok && recipients.value)} }
 install: { disk: { serial: first }, mirror: { serial: second }, encrypt: tpm2 }
-`);
+`;
+const documentPath = join(operator.directory, "node.yaml");
+writeFileSync(documentPath, DOCUMENT);
+const image = await node.buildImage("--config", documentPath);
 const createDisk = async (serial: string, bootIndex: number): Promise<VmDiskOptions> => {
   const path = await createQcow2Image(join(operator.directory, `${serial}.qcow2`), { sizeMiB: 6144 });
   return { serial, bootIndex, path, format: "qcow2" };
@@ -67,7 +70,7 @@ step("the installation resumes after a power cut between the two volumes", async
 step("a trial boot that the TPM does not unlock returns to the old slot", async () => {
   const edits = [["supervisor/encryption/open-system.ts", "/dev/tpmrm0", "/dev/absent"]] as const;
   const broken = await buildTestRelease(operator.directory, "2.0.0-dev", { edits });
-  const upgraded = await operator.cctl(["upgrade", "node1", broken.path, "--yes"], BOOT_TIMEOUT_MS);
+  const upgraded = await operator.cctl(["upgrade", "node1", broken.path, "--yes"], UPGRADE_TIMEOUT_MS);
   expect(upgraded.exitCode).toBe(1);
   expect(await node.waitInService()).toMatchObject({
     encryption: UNLOCKED_BY_TPM,
@@ -79,7 +82,7 @@ step("with a new TPM, cctl luks unlock-system decrypts the recovery key with a r
   const vm = await node.boot({ disks, tpm: "new-tpm" });
   await vm.console.expect(LOCKED_MENU_PATTERN, BOOT_TIMEOUT_MS);
   await node.waitListening();
-  await operator.must(["unlock", "node1", "--yes", "--bind-tpm", "--key", "age.key"], BOOT_TIMEOUT_MS);
+  await operator.must(["luks", "unlock-system", "node1", "--yes", "--bind-tpm", "--key", "age.key"], BOOT_TIMEOUT_MS);
   expect((await node.waitInService()).encryption).toEqual({ ...UNLOCKED_BY_TPM, unlockedBy: "network" });
   await node.run("mdadm --wait /dev/md/corium-*; sync");
   await node.cut();
@@ -121,7 +124,7 @@ step("a renewal reads the state through the TPM, writes only the other slot, and
   // With slot A gone, only the state partition can tell which release the node ran, so a locked node would be refused.
   for (const disk of [first, third]) await corruptPartitions(disk, "corium-boot-a", "corium-root-a");
   const damaged = [await addOverlay(first), await addOverlay(third)];
-  const renewal = await buildTestImage(undefined, "corium.renew=first");
+  const renewal = await buildTestImage(undefined, `corium.renew=first ${DISABLE_ASLR_ARGUMENT}`);
   const vm = await node.boot({
     disks: damaged.map((disk, at) => ({ ...disk, bootIndex: at + 1 })),
     media: [{ path: renewal.iso, bootIndex: 0 }],

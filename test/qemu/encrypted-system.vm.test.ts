@@ -6,8 +6,7 @@ import { join } from "node:path";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { createQcow2Image } from "./harness/disk.ts";
-import { BOOT_TIMEOUT_MS, LOCKED_MENU_PATTERN, createEncryptedVmNode } from "./harness/encrypted-node.ts";
-import { getTestImage } from "./harness/image.ts";
+import { BOOT_TIMEOUT_MS, LOCKED_MENU_PATTERN, UPGRADE_TIMEOUT_MS, createEncryptedVmNode } from "./harness/encrypted-node.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 import { createConsoleTypist } from "./harness/typist.ts";
 
@@ -20,9 +19,9 @@ api: { enabled: true }
 install: { disk: { serial: system }, encrypt: tpm2 }
 `;
 
-const image = await getTestImage();
 const node = await createEncryptedVmNode("encrypted-system");
 const { operator } = node;
+const image = await node.buildImage();
 const systemPath = join(operator.directory, "system.qcow2");
 await createQcow2Image(systemPath, { sizeMiB: 6144 });
 const disks: VmDiskOptions[] = [{ serial: "system", path: systemPath, format: "qcow2", bootIndex: 0 }];
@@ -43,9 +42,9 @@ step("cctl saves a recovery key and installs, and the TPM unlocks the first boot
   const vm = await node.boot({ disks, media: [{ path: image.iso, bootIndex: 1 }] });
   await operator.enroll(vm, "node1", BOOT_TIMEOUT_MS, DOCUMENT);
   await vm.console.expect(/reboot: Restarting system/, BOOT_TIMEOUT_MS, { unless: /^error: .*\n|Kernel panic.*/m });
-  const { encryption, health } = await node.waitInService();
+  const { encryption } = await node.waitInService();
   expect(encryption).toEqual({ ...UNLOCKED_BY_TPM, isSecureBoot: true });
-  expect(health.checks.filter(({ ok }) => !ok)).toEqual([]);
+  await node.waitForStatus("every health check to pass", ({ health }) => health.checks.every(({ ok }) => ok));
   expect(await node.run("findmnt -no SOURCE /var; findmnt -no SOURCE /var/lib/corium")).toBe(
     "/dev/mapper/corium-data\n/dev/mapper/corium-state",
   );
@@ -108,7 +107,7 @@ step("after another change, cctl luks unlock-system unlocks the node and replace
   const vm = await node.boot({ disks });
   await vm.console.expect(LOCKED_MENU_PATTERN, BOOT_TIMEOUT_MS);
   await node.waitListening();
-  const unlocked = await operator.cctl(["unlock", "node1", "--yes", "--bind-tpm"], BOOT_TIMEOUT_MS);
+  const unlocked = await operator.cctl(["luks", "unlock-system", "node1", "--yes", "--bind-tpm"], BOOT_TIMEOUT_MS);
   expect([unlocked.exitCode, unlocked.stderr]).toEqual([0, expect.stringContaining("no way to verify what")]);
   expect((await node.waitInService()).encryption).toMatchObject({ ...UNLOCKED_BY_TPM, unlockedBy: "network" });
   expect([await node.testKey(oldKey), await node.testKey(readKey())]).toEqual([
@@ -119,14 +118,14 @@ step("after another change, cctl luks unlock-system unlocks the node and replace
 
 step("an upgrade with Secure Boot on unlocks the new slot unattended", async () => {
   const next = await buildTestRelease(operator.directory, "2.0.0-dev", {});
-  await operator.must(["upgrade", "node1", next.path, "--yes"], BOOT_TIMEOUT_MS);
+  await operator.must(["upgrade", "node1", next.path, "--yes"], UPGRADE_TIMEOUT_MS);
   expect((await node.waitInService()).encryption).toEqual({ ...UNLOCKED_BY_TPM, isSecureBoot: true });
   expect(JSON.parse(await node.run("corium bootstate show"))).toMatchObject({ good: "B", booted: "B" });
   expect(await readData()).toBe(DATA);
 });
 
 step("a reset replaces both volumes, and the next owner gets a new recovery key", async () => {
-  const vm = await node.boot({ disks });
+  const { vm } = node;
   const { machineID } = await node.waitInService();
   const readVolumeKeyDigests = async (): Promise<string[]> => {
     const dumps = await node.run("for n in 7 8; do cryptsetup luksDump --dump-json-metadata /dev/vda$n; done");
@@ -136,7 +135,8 @@ step("a reset replaces both volumes, and the next owner gets a new recovery key"
   vm.console.skip();
   await operator.must(["reset", "node1", "--destroy-cluster", "--confirm", "node1"], BOOT_TIMEOUT_MS);
   await operator.enroll(vm, "node1", BOOT_TIMEOUT_MS);
-  expect(await operator.status("node1")).toMatchObject({ machineID, encryption: { recoveryKey: "missing" } });
+  const status = await node.waitForStatus("the status after the reset", ({ encryption }) => encryption !== undefined);
+  expect(status).toMatchObject({ machineID, encryption: { recoveryKey: "missing" } });
   expect(new Set([...oldDigests, ...(await readVolumeKeyDigests())]).size).toBe(4);
   expect(await node.testKey(oldKey)).toEqual([2, 2]);
   expect(await node.run("ls -A /srv")).toBe("");

@@ -4,11 +4,10 @@
 import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
 import { createSecureBootKeys } from "../../iso/build/secure-boot-keys.ts";
-import { version as THIS_VERSION } from "../../lib/core/version.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { createTestSequence } from "../support/sequence.ts";
-import { createQcow2Image, runHostTool } from "./harness/disk.ts";
-import { BOOT_TIMEOUT_MS, LOCKED_MENU_PATTERN, createEncryptedVmNode } from "./harness/encrypted-node.ts";
+import { createQcow2Image } from "./harness/disk.ts";
+import { BOOT_TIMEOUT_MS, LOCKED_MENU_PATTERN, UPGRADE_TIMEOUT_MS, createEncryptedVmNode } from "./harness/encrypted-node.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 import { type TamperedDisk, copyDiskForTampering } from "./harness/tampered-disk.ts";
 import { createConsoleTypist } from "./harness/typist.ts";
@@ -25,16 +24,8 @@ const { operator } = node;
 const inDirectory = (name: string): string => join(operator.directory, name);
 createSecureBootKeys(inDirectory("keys"));
 const signWith = (args: string): readonly string[] => ["--secure-boot-keys", inDirectory("keys"), "--args", args];
-const build = [
-  join(import.meta.dir, "../../iso/build.ts"),
-  "--k0s",
-  "sim",
-  "--dev-shell",
-  "--out",
-  inDirectory("image"),
-];
-await runHostTool([process.execPath, ...build, ...signWith("norandmaps")]);
-const media = [{ path: inDirectory(`image/corium-${THIS_VERSION}-amd64.iso`), bootIndex: 2 }];
+const image = await node.buildImage("--secure-boot-keys", inDirectory("keys"));
+const media = [{ path: image.iso, bootIndex: 2 }];
 const disks = ["first", "second"].map((serial, bootIndex): VmDiskOptions & { readonly path: string } => ({
   serial,
   bootIndex,
@@ -44,8 +35,6 @@ const disks = ["first", "second"].map((serial, bootIndex): VmDiskOptions & { rea
 for (const { path } of disks) await createQcow2Image(path, { sizeMiB: 6144 });
 afterAll(() => node.close());
 
-/** Under emulation, writing a slot to both disks takes as long as a boot. */
-const UPGRADE_TIMEOUT_MS = 2 * BOOT_TIMEOUT_MS;
 const step = createTestSequence(3 * BOOT_TIMEOUT_MS);
 const PROTECTED = {
   secureBoot: "owner-keys",
@@ -84,7 +73,7 @@ step("the ISO enrolls the keys and installs, and the TPM unlocks only the initra
   await expectNoTpmAccess("/dev/md/corium-state");
 
   const oldKey = readKey();
-  await operator.must(["recovery-key", "node1", "--yes"], BOOT_TIMEOUT_MS);
+  await operator.must(["luks", "recovery-system", "node1", "--yes"], BOOT_TIMEOUT_MS);
   expect([await node.testKey(oldKey), await node.testKey(readKey())]).toEqual([
     [2, 2],
     [0, 0],
@@ -178,14 +167,14 @@ step("after a failed trial, the old slot is unlocked unattended", async () => {
 });
 
 step("after a reset, the node boots unattended and takes a new recovery key", async () => {
-  const vm = await node.boot({ disks, tpm: "new-tpm" });
-  await node.waitInService();
+  const { vm } = node;
   const oldKey = readKey();
   vm.console.skip();
   await operator.must(["reset", "node1", "--destroy-cluster", "--confirm", "node1"], BOOT_TIMEOUT_MS);
   await operator.enroll(vm, "node1", BOOT_TIMEOUT_MS);
-  await operator.must(["recovery-key", "node1", "--yes"], BOOT_TIMEOUT_MS);
-  expect(await operator.status("node1")).toMatchObject(PROTECTED);
+  await operator.must(["luks", "recovery-system", "node1", "--yes"], BOOT_TIMEOUT_MS);
+  const status = await node.waitForStatus("the status after the reset", ({ encryption }) => encryption !== undefined);
+  expect(status).toMatchObject(PROTECTED);
   expect(await node.testKey(oldKey)).toEqual([2, 2]);
   expect(await node.testKey(node.readSavedKeys().find((key) => key !== oldKey) ?? "")).toEqual([0, 0]);
 });

@@ -3,14 +3,20 @@ import { copyFileSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../../api/wire.ts";
 import { createTestCctlUser, type TestCctlUser } from "../../../sandbox/qemu/node.ts";
-import type { VmOptions } from "../../../sandbox/qemu/options.ts";
+import { DISABLE_ASLR_ARGUMENT, type VmOptions } from "../../../sandbox/qemu/options.ts";
 import { findFreePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
 import { until } from "../../../sandbox/until.ts";
+import { runHostTool } from "./disk.ts";
+import { type TestImage, locateImageFiles } from "./image.ts";
 import { markClockSynchronized } from "./inside.ts";
 
 export const BOOT_TIMEOUT_MS = 1_200_000;
+/** Under emulation, writing a slot takes as long as a boot, and a failed trial needs two boots. */
+export const UPGRADE_TIMEOUT_MS = 2 * BOOT_TIMEOUT_MS;
 export const LOCKED_MENU_PATTERN =
   /this node is locked[^]*reason: ([^]*?)address: [^]*type a letter, then press Enter:/;
+
+const BUILD_SCRIPT = join(import.meta.dir, "../../../iso/build.ts");
 
 export interface BootOptions extends Pick<VmOptions, "disks" | "media" | "isRebootExit"> {
   /** Each name is a separate TPM. */
@@ -21,11 +27,17 @@ export interface BootOptions extends Pick<VmOptions, "disks" | "media" | "isRebo
 
 export interface EncryptedVmNode {
   readonly operator: TestCctlUser;
+  /** The running machine. Accessing it throws while the machine is switched off. */
+  readonly vm: Vm;
+  /** Builds a test image for this node alone. It turns address randomization off, which shortens every emulated boot. */
+  buildImage(...buildOptions: readonly string[]): Promise<TestImage>;
   /** Cuts the power if the machine is running, and starts it. */
   boot(options: BootOptions): Promise<Vm>;
   cut(): Promise<void>;
   /** Waits until the node listens on the API port and has an address, whether it is locked or not. */
   waitListening(): Promise<unknown>;
+  /** Waits until `node1` returns a status that passes the check. */
+  waitForStatus(what: string, check: (status: NodeAnswer) => boolean): Promise<NodeAnswer>;
   /** Waits until the node is in service as `node1`. */
   waitInService(): Promise<NodeAnswer>;
   /** Runs a script as root. */
@@ -43,10 +55,24 @@ export async function createEncryptedVmNode(name: string, { isInSetupMode = fals
   if (isInSetupMode) copyFileSync("/usr/share/OVMF/OVMF_VARS_4M.fd", join(operator.directory, "secure.fd"));
   const hostPorts = { 7443: await findFreePort() };
   let running: Vm | undefined;
-  const readyShell = async (): Promise<Vm["shell"]> => {
+  const requireVm = (): Vm => {
     if (running === undefined) throw new Error(`${name} is switched off`);
-    await running.shell.waitReady(BOOT_TIMEOUT_MS);
-    return running.shell;
+    return running;
+  };
+  const readyShell = async (): Promise<Vm["shell"]> => {
+    const { shell } = requireVm();
+    await shell.waitReady(BOOT_TIMEOUT_MS);
+    return shell;
+  };
+  const waitForStatus: EncryptedVmNode["waitForStatus"] = async (what, check) => {
+    let last: NodeAnswer | undefined;
+    const poll = async (): Promise<NodeAnswer | false> => {
+      last = await operator.status("node1");
+      return last !== undefined && check(last) && last;
+    };
+    return until(what, poll, { limitMs: BOOT_TIMEOUT_MS, everyMs: 2_000 }).catch((cause: unknown) => {
+      throw new Error(`the last status was ${JSON.stringify(last)}`, { cause });
+    });
   };
   const run: EncryptedVmNode["run"] = async (script) => (await readyShell()).must(script, BOOT_TIMEOUT_MS);
   const cut = async (): Promise<void> => {
@@ -58,6 +84,16 @@ export async function createEncryptedVmNode(name: string, { isInSetupMode = fals
     operator,
     run,
     cut,
+    waitForStatus,
+    get vm() {
+      return requireVm();
+    },
+    async buildImage(...buildOptions) {
+      const out = join(operator.directory, "image");
+      const options = ["--k0s", "sim", "--dev-shell", "--args", DISABLE_ASLR_ARGUMENT, "--out", out];
+      await runHostTool([process.execPath, BUILD_SCRIPT, ...options, ...buildOptions]);
+      return locateImageFiles(out);
+    },
     async boot({ tpm = "tpm", hasSecureBoot = true, ...options }) {
       await cut();
       const firmwareVars = join(operator.directory, hasSecureBoot ? "secure.fd" : "plain.fd");
@@ -68,8 +104,7 @@ export async function createEncryptedVmNode(name: string, { isInSetupMode = fals
     waitListening: () => run("until ss -Hltn | grep -q :7443; do sleep 1; done; systemctl start network-online.target"),
     async waitInService() {
       // The firmware and GRUB would read what is sent to the shell's port, so the shell is used only once the API is up.
-      const isUp = async (): Promise<boolean> => (await operator.status("node1"))?.encryption !== undefined;
-      await until("the API of the installed system", isUp, { limitMs: BOOT_TIMEOUT_MS, everyMs: 2_000 });
+      await waitForStatus("the API of the installed system", ({ encryption }) => encryption !== undefined);
       await markClockSynchronized(await readyShell());
       return operator.waitInService("node1", BOOT_TIMEOUT_MS);
     },
