@@ -1,11 +1,10 @@
-// budget: 3000 s
+// budget: 5400 s
 /**
  * Mixes the last release with this source tree: its cctl with these nodes, and this cctl with its nodes and its store.
  * The release is built from the repository's history. Each test of a group continues from the previous one.
  */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
-import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 import { type ContainerLabOptions, createContainerTestLab } from "../../sandbox/container/lab.ts";
@@ -13,6 +12,7 @@ import { formatTestNetworkIp } from "../../sandbox/container/network.ts";
 import { cctlPath } from "../../sandbox/qemu/node.ts";
 import { until } from "../../sandbox/until.ts";
 import { buildReleasedContainerRoot } from "../qemu/harness/released-image.ts";
+import { createReplaceableCctl } from "../qemu/harness/replaceable-cctl.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { expectApplyChangesNothing, expectNothingPending, expectOneCluster } from "./cluster-file/checks.ts";
 import { runCctlOrThrow } from "./cluster-file/run.ts";
@@ -30,16 +30,9 @@ const VIP_BLOCKS = { all: { firewall: FIREWALL } };
 const SYSCTL = "net.ipv4.tcp_fin_timeout";
 
 const releasedRoot = await buildReleasedContainerRoot();
-const CCTL_PATHS = { released: join(releasedRoot, "usr/bin/cctl"), current: cctlPath };
-const directory = mkdtempSync(join(tmpdir(), "corium-cctl-"));
-afterAll(() => rmSync(directory, { recursive: true }));
-const cctl = join(directory, "cctl");
-
-/** Replaces the operator's cctl. The store and the cluster file stay as they are. */
-function installCctl(version: keyof typeof CCTL_PATHS): void {
-  rmSync(cctl, { force: true });
-  symlinkSync(CCTL_PATHS[version], cctl);
-}
+const releasedCctl = join(releasedRoot, "usr/bin/cctl");
+const cctl = createReplaceableCctl(releasedCctl);
+afterAll(() => cctl.remove());
 
 /** Declares a group of tests with machines of its own, whose operator starts with the released cctl. */
 function describeMix(
@@ -50,8 +43,8 @@ function describeMix(
   describe(title, () => {
     let site: LifeSite;
     beforeAll(async () => {
-      installCctl("released");
-      site = createLifeSite(createSite(await createContainerTestLab({ ...options, cctl })));
+      cctl.install(releasedCctl);
+      site = createLifeSite(createSite(await createContainerTestLab({ ...options, cctl: cctl.path })));
     }, FIRST_BOOT_TIMEOUT_MS);
     afterAll(() => site.lab.close(), FIRST_BOOT_TIMEOUT_MS);
     const next = createTestSequence(FIRST_BOOT_TIMEOUT_MS);
@@ -134,7 +127,7 @@ describeMix(
       await createClusterWithVip(site, [C1, W1, W2]);
       const readKubeconfig = (): string => readFileSync(join(site.lab.operator.directory, KUBECONFIG_FILE), "utf8");
       const kubeconfig = readKubeconfig();
-      installCctl("current");
+      cctl.install(cctlPath);
       expect(await expectApplyChangesNothing(site)).toContain("in service, healthy, and match the file");
       expect(readKubeconfig() === kubeconfig).toBe(true);
     },
@@ -180,7 +173,7 @@ describeMix(
     },
     "leaves a store with which the released cctl reports no change": async (site) => {
       site.writeFile(site.file.machines, site.file.blocks);
-      installCctl("released");
+      cctl.install(releasedCctl);
       await expectApplyChangesNothing({ ...site, nodes: new Map([...site.nodes].filter(([name]) => name !== "w2")) });
     },
   },
@@ -194,7 +187,7 @@ describeMix(
       site.file.machines = [C1];
       await site.bootAndClaim([C1]);
       await site.apply();
-      installCctl("current");
+      cctl.install(cctlPath);
       await expectUpgradeNeeded(site, "c1", () => (site.file.blocks = VIP_BLOCKS), "--grow");
     },
   },

@@ -1,16 +1,19 @@
 // budget: 5400 s
-/** Installs the image of an earlier release, and upgrades that node to this source tree (docs/development/testing.md). */
+/**
+ * Sets a node up with the image and the cctl of an earlier release, and backs it up. The cctl of this source tree then
+ * takes over that store, upgrades the node and restores the backup (docs/development/testing.md).
+ */
 import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
-import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
+import { cctlPath, createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { countFlushesWithData } from "./harness/commit-order.ts";
 import { createRawImage } from "./harness/disk.ts";
-import { findEarlierReleaseImage } from "./harness/image.ts";
 import { createMirroredSystemOverlays } from "./harness/installed.ts";
 import { openVmNodeOnDisks } from "./harness/one-node.ts";
-import { buildReleasedImage } from "./harness/released-image.ts";
+import { prepareEarlierRelease } from "./harness/released-image.ts";
 import { buildTestRelease } from "./harness/releases.ts";
+import { createReplaceableCctl } from "./harness/replaceable-cctl.ts";
 import { UPGRADE_TIMEOUT_MS, createUpgradeDataDisks, wrapUpgradeTestNode } from "./harness/upgraded-node.ts";
 
 const PARITY_SERIALS = ["parity-a", "parity-b", "parity-c"];
@@ -20,9 +23,11 @@ const PARITY_ARRAY = `  - { name: parity, level: 5, devices: ${PARITY_DEVICES}, 
 const DIRECTORIES = ["/var/lib/corium", "/var", "/var/lib/k0s", "/srv/parity"];
 const FILES = DIRECTORIES.map((directory) => `${directory}/cargo`).join(" ");
 
-const operator = await createTestCctlUser();
+const { image, program } = await prepareEarlierRelease("upgrade-from-release");
+const client = createReplaceableCctl(program);
+afterAll(() => client.remove());
+const operator = await createTestCctlUser({ command: [client.path] });
 const next = await buildTestRelease(operator.directory, "2.0.0-dev", {});
-const image = findEarlierReleaseImage() ?? (await buildReleasedImage());
 const disks = [
   ...(await createMirroredSystemOverlays(image, operator.directory)),
   ...(await createUpgradeDataDisks(operator.directory)),
@@ -67,6 +72,12 @@ step("the earlier release runs on a mirrored system, and sends commits to md wit
   expect([await listProtectedDirectories(), await readParityPolicy()]).toEqual([[], "ppl"]);
 });
 
+step("this cctl opens the store and a backup of the earlier release", async () => {
+  await operator.must(["backup", "node1", "--file", "old.tar.age"], UPGRADE_TIMEOUT_MS);
+  client.install(cctlPath);
+  expect(await operator.must(["backup", "check", "old.tar.age"])).toContain("is a valid backup");
+});
+
 step("an upgrade keeps the data and protects every array", async () => {
   await changeRelease("upgrade", next.path);
   expect(await status()).toMatchObject({ running: { digest: next.release.digest }, failed: [] });
@@ -93,4 +104,10 @@ step("the upgraded node survives a power cut and takes a change", async () => {
   await operator.must(["apply", "node1", "--file", file, "--yes", "--confirm-within", "1h"], UPGRADE_TIMEOUT_MS);
   await operator.must(["confirm", "node1"], UPGRADE_TIMEOUT_MS);
   expect(await run("cat /proc/sys/vm/swappiness")).toBe("8");
+});
+
+step("the backup of the earlier release brings back a deleted object on the upgraded node", async () => {
+  await run("k0s kubectl delete configmap shop -n default");
+  await operator.must(["restore", "node1", "old.tar.age", "--yes"], UPGRADE_TIMEOUT_MS);
+  expect(await run("k0s kubectl get configmap shop -n default -o 'jsonpath={.data.open}'")).toBe("daily");
 });

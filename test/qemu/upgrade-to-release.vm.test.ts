@@ -1,21 +1,21 @@
-// budget: 3600 s
+// budget: 5400 s
 /**
  * Sets a node up with the image and the cctl of an earlier release, and upgrades it with the files of this one. A
  * release has no root shell, so from then on the test sees only what an operator sees.
  */
-import { expect } from "bun:test";
-import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
+import { expect, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { parse } from "yaml";
 import { version } from "../../lib/core/version.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
-import { testNeeding } from "../runner/needs.ts";
-import { type TestImage, findEarlierReleaseImage } from "./harness/image.ts";
 import { createSystemDiskOverlay } from "./harness/installed.ts";
 import { type SingleVmNode, openVmNodeOnDisks } from "./harness/one-node.ts";
 import { findReleaseFile, prepareRehearsal } from "./harness/rehearsal.ts";
+import { prepareEarlierRelease } from "./harness/released-image.ts";
+import { createReplaceableCctl } from "./harness/replaceable-cctl.ts";
 import { UPGRADE_TIMEOUT_MS, createUpgradeDataDisks, wrapUpgradeTestNode } from "./harness/upgraded-node.ts";
 
 /** Returns the node's identity, array and overlay key, and an object that k0s stores on that array. */
@@ -36,39 +36,34 @@ async function readBelongings(node: SingleVmNode, kubeconfig: string, kubePort: 
   return { machineID, management, arrays, keys, object: await response.json() };
 }
 
-testNeeding(
-  ["CORIUM_VM_EARLIER_IMAGE"],
-  "a node, its data, its backup and the cctl store of an earlier release all work with this release",
+test(
+  "a node, its data, its kubeconfig and the cctl store of an earlier release all work with this release",
   async () => {
     const directory = mkdtempSync(join(tmpdir(), "corium-to-release-"));
-    const [release, cctlFile] = [join(directory, "release"), join(directory, "cctl")];
+    const release = join(directory, "release");
     await prepareRehearsal(release);
-    const earlier = findEarlierReleaseImage() as TestImage;
-    copyFileSync(join(dirname(earlier.iso), "cctl"), cctlFile);
-    const operator = await createTestCctlUser({ command: [cctlFile] });
-    const disks = [await createSystemDiskOverlay(earlier, directory), ...(await createUpgradeDataDisks(directory))];
+    const { image, program } = await prepareEarlierRelease("upgrade-to-release");
+    const client = createReplaceableCctl(program);
+    const operator = await createTestCctlUser({ command: [client.path] });
+    const disks = [await createSystemDiskOverlay(image, directory), ...(await createUpgradeDataDisks(directory))];
     const kubePort = await findFreePort();
-    const { node, start } = wrapUpgradeTestNode(
+    const { node, start, status } = wrapUpgradeTestNode(
       await openVmNodeOnDisks({ name: "upgrade-to-release", disks, hostPorts: { 6443: kubePort } }, operator),
     );
     const cctl = (...args: readonly string[]): Promise<string> => operator.must(args, UPGRADE_TIMEOUT_MS);
     try {
       await start();
-      await cctl("backup", "node1", "--file", "old.tar.age");
       const kubeconfig = await cctl("kubeconfig", "node1");
       const before = await readBelongings(node, kubeconfig, kubePort);
       expect(before).toMatchObject({ arrays: ["data"], object: { data: { open: "daily" } } });
 
-      rmSync(cctlFile);
-      copyFileSync(findReleaseFile(release, "-linux-x64"), cctlFile);
+      client.install(findReleaseFile(release, "-linux-x64"));
       await cctl("upgrade", "node1", findReleaseFile(release, "-amd64.raucb"), "--yes");
       expect(await readBelongings(node, kubeconfig, kubePort)).toEqual(before);
-      expect((await operator.status("node1"))?.upgrade).toMatchObject({ running: { version }, failed: [] });
-      expect(await cctl("backup", "check", "old.tar.age")).toContain("is a valid backup");
-      await cctl("restore", "node1", "old.tar.age", "--yes");
-      expect(await readBelongings(node, kubeconfig, kubePort)).toMatchObject({ object: { data: { open: "daily" } } });
+      expect(await status()).toMatchObject({ running: { version }, failed: [] });
     } finally {
       await node.close();
+      client.remove();
       rmSync(directory, { recursive: true, force: true });
     }
   },
