@@ -114,7 +114,7 @@ async function isServedDuringReboot(member: VmClusterMember): Promise<boolean> {
   await screen.expect(/reboot: Restarting system/, 2 * LONG_MS);
   const rebootedMs = performance.now();
   const findClaim = async () => vipClaims().find(({ atMs }) => atMs > rebootedMs);
-  const { mac } = await until("an ARP reply for the virtual IP", findClaim, { limitMs: LONG_MS, everyMs: 20 });
+  const { mac } = await until("an ARP reply for the virtual IP", findClaim, { limitMs: LONG_MS, everyMs: 500 });
   const holder = members.find((each) => each.mac === mac) ?? member;
   return holder !== member && (await run(holder, "k0s kubectl get --raw /readyz || true")) === "ok";
 }

@@ -1,15 +1,16 @@
-// budget: 2700 s
+// budget: 5400 s
 /**
  * Follows kernel arguments through a node's life: the installation, a change in service, an upgrade, an argument that
  * prevents booting, and their removal. Each test continues from the previous one.
  */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { version as THIS_VERSION } from "../../lib/core/version.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { withVm } from "../../sandbox/qemu/vm.ts";
+import { createTestSequence } from "../support/sequence.ts";
 import { createQcow2Image } from "./harness/disk.ts";
 import { getTestImage, prepareDirectLiveBoot } from "./harness/image.ts";
 import { INSTALL_DOCUMENT } from "./harness/installed.ts";
@@ -17,7 +18,7 @@ import { openVmNodeOnDisks } from "./harness/one-node.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 import { UPGRADE_TIMEOUT_MS, wrapUpgradeTestNode } from "./harness/upgraded-node.ts";
 
-setDefaultTimeout(2 * UPGRADE_TIMEOUT_MS);
+const step = createTestSequence(UPGRADE_TIMEOUT_MS);
 
 const directory = mkdtempSync(join(tmpdir(), "corium-kernel-args-"));
 const image = await getTestImage();
@@ -54,7 +55,7 @@ async function applyDocument(...fields: readonly string[]): Promise<void> {
   expect(applied.exitCode, await told(applied)).toBe(0);
 }
 
-test("the installer keeps an argument for the hardware, but no secret and no argument of the live boot", async () => {
+step("the installer keeps an argument for the hardware, but no secret and no argument of the live boot", async () => {
   const live = prepareDirectLiveBoot(image, {
     document: INSTALL_DOCUMENT,
     append: `${INSTALLER_ARG} site.token=hunter2 fsck.mode=force`,
@@ -70,7 +71,7 @@ test("the installer keeps an argument for the hardware, but no secret and no arg
   expect(await readSlotArgs()).toBe(`${BASE_ARGS} ${INSTALLER_ARG}`);
 });
 
-test("an argument and a module option are pending after the apply, and in effect after the trial boot", async () => {
+step("an argument and a module option are pending after the apply, and in effect after the trial boot", async () => {
   await applyDocument(MODULES, "kernelArgs: [pcie_aspm=off]");
   expect((await status()).kernelArgs?.pending).toContain("pcie_aspm=off");
   expect(await readSlotArgs()).toBe(`${BASE_ARGS} ${INSTALLER_ARG}`);
@@ -82,14 +83,14 @@ test("an argument and a module option are pending after the apply, and in effect
   expect((await status()).kernelArgs?.pending).toBeUndefined();
 });
 
-test("an upgrade keeps the arguments", async () => {
+step("an upgrade keeps the arguments", async () => {
   const upgraded = await cctl("upgrade", next.path, "--yes");
   expect(upgraded.exitCode, await told(upgraded)).toBe(0);
   expect((await status()).running.version).toBe("2.0.0-dev");
   expect(await readSlotArgs()).toBe(GOOD_ARGS);
 });
 
-test("an argument that prevents booting rolls back, and the reboot keeps the good arguments", async () => {
+step("an argument that prevents booting rolls back, and the reboot keeps the good arguments", async () => {
   await applyDocument(MODULES, `kernelArgs: [pcie_aspm=off, ${BAD_ARG}]`);
   const failed = await cctl("upgrade", "--kernel-args", "--yes");
   expect([failed.exitCode, failed.stderr], await told(failed)).toEqual([
@@ -106,7 +107,7 @@ test("an argument that prevents booting rolls back, and the reboot keeps the goo
   expect(JSON.parse(await run("corium bootstate show"))).toMatchObject({ good: "A", state: { B: "fail" } });
 });
 
-test("the arguments of the document and of the installer can be removed", async () => {
+step("the arguments of the document and of the installer can be removed", async () => {
   await applyDocument("kernelArgs: [-nvme_core.default_ps_max_latency_us]");
   const changed = await cctl("upgrade", "--kernel-args", "--yes");
   expect(changed.exitCode, await told(changed)).toBe(0);

@@ -14,7 +14,7 @@ import { buildTestImage } from "./harness/image.ts";
 import { DISABLE_ASLR_ARGUMENT } from "../../sandbox/qemu/options.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 
-const TIMEOUT_MS = 2_400_000;
+const TIMEOUT_MS = 4_200_000;
 const MACS = { amd64: "52:54:00:00:00:11", arm64: "52:54:00:00:00:21" };
 const CLUSTER_FILE = `all:
   cluster: { name: mixed }

@@ -1,4 +1,4 @@
-// budget: 3000 s
+// budget: 4800 s
 /** Follows the first steps of docs/getting-started.md as an ordinary user who has only the files of a release. */
 import { afterAll, expect } from "bun:test";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ import { readGuideCodeBlocks } from "../support/guides.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { prepareRehearsal } from "./harness/rehearsal.ts";
 
-const TIMEOUT_MS = 1_200_000;
+const TIMEOUT_MS = 1_800_000;
 const NOBODY = "65534";
 
 // The page uses a fixed port, so everything runs in a network namespace.

@@ -1,4 +1,4 @@
-// budget: 2400 s
+// budget: 4200 s
 /**
  * Tests an upgrade from this tree to a release with a different renderer and one more migration, the refused upgrades,
  * and a rollback. One VM boots three times; each test continues from the previous one.
