@@ -1,4 +1,4 @@
-// budget: 1500 s
+// budget: 3600 s
 /**
  * Tests booting from firmware into Corium from a CD, a USB drive and the network, and the refusal of a bad root image.
  */
@@ -18,8 +18,10 @@ const directory = mkdtempSync(join(tmpdir(), "corium-boot-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 const WRONG_HASH = "00".repeat(32);
-/** Four times the duration of a boot under TCG on an idle host. */
-const BOOT_MS = 500_000;
+/** This timeout only catches hangs; a boot can take minutes next to other VMs. */
+const BOOT_MS = 900_000;
+/** The console lists this key only on a live system. Its phase is no such sign, because it depends on the API's start. */
+const LIVE_CONSOLE = /^keys: .* i install,/m;
 
 const readBootJson = async (vm: Vm): Promise<unknown> => JSON.parse(await vm.shell.must("cat /run/corium/boot.json"));
 
@@ -36,7 +38,7 @@ const KERNEL_OPTIONS =
 
 /** Checks the same prerequisites as `k0s sysinfo`, in the same locations. */
 async function expectReadyForPods({ shell }: Vm): Promise<void> {
-  await shell.must(`echo '${POD_PROFILE}' | apparmor_parser -Kr`);
+  await shell.must(`echo '${POD_PROFILE}' | apparmor_parser -Kr`, BOOT_MS);
   expect(await shell.must("aa-exec -p pod -- cat /proc/self/attr/current")).toBe("pod (enforce)");
   const config = "/usr/lib/modules/$(uname -r)/config";
   expect(
@@ -47,7 +49,7 @@ async function expectReadyForPods({ shell }: Vm): Promise<void> {
 
 describe("booting from media", () => {
   const expectLiveSystem = async (vm: Vm): Promise<void> => {
-    await vm.console.expect(/phase: live/, BOOT_MS);
+    await vm.console.expect(LIVE_CONSOLE, BOOT_MS);
     await vm.shell.waitReady(BOOT_MS);
     expect(await readBootJson(vm)).toMatchObject({
       mode: "live",
@@ -65,6 +67,7 @@ describe("booting from media", () => {
       await withVm(options, async (vm) => {
         await expectLiveSystem(vm);
         const { shell } = vm;
+        await shell.run("timeout 400 systemctl is-system-running --wait", BOOT_MS);
         expect(
           await shell.must("systemctl is-active 'getty@*' 'serial-getty@*' debug-shell emergency rescue || true"),
         ).not.toMatch(/^active/m);
@@ -90,7 +93,6 @@ describe("booting from media", () => {
           BOOT_MS,
         );
         await shell.must("grep -qz useBaselineJIT=1 /proc/$(systemctl show -P MainPID corium-apid)/environ");
-        await shell.run("timeout 60 systemctl is-system-running --wait");
         expect(await shell.must("systemctl --failed --no-legend --plain")).toBe("");
       });
     },
@@ -135,10 +137,10 @@ describe("booting from the network", () => {
       const server = startTestHttpServer({ directory: image.pxe });
       try {
         await withVm(pxe("boot-pxe", `http://${QEMU_HOST_ADDRESS}:${server.port}/boot.ipxe`), async (vm) => {
-          await vm.console.expect(/phase: live/, BOOT_MS);
+          await vm.console.expect(LIVE_CONSOLE, BOOT_MS);
           await vm.shell.waitReady(BOOT_MS);
           expect(await readBootJson(vm)).toMatchObject({ mode: "live", fetchedFrom: `${server.url}/root.squashfs` });
-          await vm.shell.must("cd /run/corium/medium/corium && sha256sum -c /usr/share/corium/boot/SHA256SUMS");
+          await vm.shell.must("cd /run/corium/medium/corium && sha256sum -c /usr/share/corium/boot/SHA256SUMS", BOOT_MS);
         });
       } finally {
         server.stop();

@@ -1,4 +1,4 @@
-// budget: 3000 s
+// budget: 3600 s
 /**
  * Tests the serial console as a user would: installs from the CD without a document, then re-keys the node in the
  * rescue menu.
@@ -19,7 +19,7 @@ const directory = mkdtempSync(join(tmpdir(), "corium-console-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 /** This timeout only catches hangs; a boot can take minutes next to other VMs. */
-const BOOT_MS = 600_000;
+const BOOT_MS = 900_000;
 /** The exit code of cctl for a refused certificate (docs/guides/use-cctl.md). */
 const EXIT_UNAUTHORISED = 4;
 
@@ -73,14 +73,14 @@ test(
     try {
       await withVm({ name: "console", memoryMiB: 1536, media, disks, forwards: [7443] }, async (vm) => {
         const { shell } = vm;
-        await vm.console.expect(/phase: live/, BOOT_MS);
         await first.enroll(vm, "claimed", BOOT_MS);
+        await vm.console.expect(/waiting: a document with an install section/, BOOT_MS, { fromStart: true });
         await install(vm);
         await reKey(vm);
         await second.enroll(vm, "claimed", BOOT_MS);
-        await vm.console.expect(/re-keyed from the rescue menu[^]*waiting: a document with a role/, BOOT_MS, {
-          fromStart: true,
-        });
+        // The order of these lines depends on whether the console starts before the bootstrap.
+        for (const line of [/re-keyed from the rescue menu/, /waiting: a document with a role/])
+          await vm.console.expect(line, BOOT_MS, { fromStart: true });
         await shell.waitReady(BOOT_MS);
         const journal = await shell.must("journalctl -b -o short-monotonic -u corium-rescue@ttyS0");
         expect(await shell.must("systemctl is-active corium-rescue@ttyS0 || true"), journal).toBe("inactive");

@@ -1,4 +1,4 @@
-// budget: 1500 s
+// budget: 3600 s
 /** Tests machines that differ from the usual test VM: an old CPU, no serial port, Ventoy, and network boot first. */
 import { afterAll, expect, test } from "bun:test";
 import { appendFileSync, copyFileSync, mkdtempSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
@@ -15,8 +15,8 @@ const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-hardware-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-/** Four times the duration of a boot under TCG on an idle host. */
-const BOOT_MS = 500_000;
+/** This timeout only catches hangs; a boot can take minutes next to other VMs. */
+const BOOT_MS = 900_000;
 const MIB = 1024 * 1024;
 
 test(
@@ -84,7 +84,7 @@ test(
       await shell.waitReady(BOOT_MS);
       expect(await shell.must("lsblk -ndo NAME $(findmnt -no SOURCE /run/corium/medium)")).toBe("ventoy");
       const status = "/run/corium/bootstrap.json";
-      await shell.must(`until grep -qs '"failed"' ${status}; do sleep 1; done`, BOOT_MS);
+      await shell.must(`until grep -qs '"failed"' ${status}; do sleep 3; done`, BOOT_MS);
       expect(await shell.must(`cat ${status}`)).toContain("the boot media of this system");
       expect(await vm.writeCount("ventoy")).toBe(0);
 
@@ -118,7 +118,7 @@ test(
       const { shell } = vm;
       const readBootMenu = async () => parseEfibootmgr(await shell.must("efibootmgr"));
       // Nothing may be sent to ttyS1 before the console is up, because the firmware and GRUB read every serial port.
-      await vm.console.expect(/phase: live/, BOOT_MS);
+      await vm.console.expect(/waiting: a document with an install section/, BOOT_MS);
       await shell.waitReady(BOOT_MS);
       const { entries, order } = await readBootMenu();
       const network = entries.find(({ label }) => label.includes("PXEv4"))?.number;
