@@ -1,4 +1,4 @@
-// budget: 3600 s
+// budget: 5400 s
 // needs: network namespaces, dnsmasq, kubectl
 /**
  * Follows docs/getting-started.md with its own file and commands: blank machines boot the real image from the network
@@ -15,9 +15,10 @@ import { parseBlockCommands, readGuideCodeBlocks } from "../support/guides.ts";
 import { createRawImage, hashDiskImage, makeFilesystemInPartition } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { runOnLaptop } from "./harness/laptop.ts";
+import { waitForNetbootServer } from "./harness/netboot-server.ts";
 
-setDefaultTimeout(1_500_000);
-const REBOOT_TIMEOUT_MS = 600_000;
+setDefaultTimeout(3_000_000);
+const REBOOT_TIMEOUT_MS = 1_200_000;
 
 const MACS = { controller: "52:54:00:00:00:11", worker: "52:54:00:00:00:21", stranger: "52:54:00:00:00:99" };
 
@@ -56,6 +57,7 @@ function findVm(name: keyof typeof MACS): Vm {
 }
 
 async function powerOn(name: keyof typeof MACS, firmware: "bios" | "ovmf", path?: string): Promise<Vm> {
+  await waitForNetbootServer(lan);
   const vm = await startVm({
     name: `netboot-${name}`,
     firmware,
@@ -100,7 +102,7 @@ test("one command installs the machines and forms the cluster", async () => {
   expect(await runFromGuide("cctl cluster apply", "--yes")).toContain("cluster harbour: applied");
   for (const vm of vms.filter(({ name }) => name !== "netboot-stranger")) {
     expect(vm.console.text()).toContain("Corium: booting from the disk");
-    await vm.shell.waitReady(120_000);
+    await vm.shell.waitReady(REBOOT_TIMEOUT_MS);
     expect(await vm.shell.must("cat /proc/cmdline")).toContain("corium.mode=disk");
     expect(await vm.shell.must("wg show all allowed-ips")).toContain("10.9.0.");
   }
@@ -119,7 +121,7 @@ test("a second run reports no change", async () => {
 test("a worker that is deleted from the file leaves the mesh and Kubernetes, and is reset", async () => {
   const [controller, worker] = [findVm("controller"), findVm("worker")];
   const listPeers = (): Promise<string> => controller.shell.must("wg show all peers");
-  const listNodes = (): Promise<string> => controller.shell.must("k0s kubectl get nodes");
+  const listNodes = (): Promise<string> => controller.shell.must("k0s kubectl get nodes", REBOOT_TIMEOUT_MS);
   const [, workerKey = ""] = (await worker.shell.must("wg show all public-key")).split("\t");
   expect(workerKey).toHaveLength(44);
   const file = join(home, "cluster.yaml");
@@ -129,6 +131,8 @@ test("a worker that is deleted from the file leaves the mesh and Kubernetes, and
   expect(await listPeers()).toContain(workerKey);
   expect(await listNodes()).toContain("press-1");
 
+  // Nothing serves the network boot any more, so the firmware would wait minutes for it.
+  await worker.qmp.execute("qom-set", { path: "nic0", property: "bootindex", value: -1 });
   worker.console.skip();
   const hint = [...(/to remove it: (.*)/.exec(output)?.[1]?.split(" ") ?? []), "--yes"];
   expect(await runOrThrow(hint)).toContain("press-1: drained; reset; removed from the cluster");

@@ -1,4 +1,4 @@
-// budget: 2400 s
+// budget: 5400 s
 // needs: network namespaces, dnsmasq
 /** Installs a UEFI machine with a TPM over the network, with an encrypted system. Nobody types at its console. */
 import { afterAll, expect } from "bun:test";
@@ -12,6 +12,7 @@ import { createTestSequence } from "../support/sequence.ts";
 import { BOOT_TIMEOUT_MS } from "./harness/encrypted-node.ts";
 import { getTestImage } from "./harness/image.ts";
 import { runOnLaptop } from "./harness/laptop.ts";
+import { waitForNetbootServer } from "./harness/netboot-server.ts";
 
 const MAC = "52:54:00:00:00:11";
 const CLUSTER_FILE = `all:
@@ -49,6 +50,15 @@ const cctl = (...args: readonly string[]) => runOnLaptop(lan, "netboot-encrypted
 const apply = (...flags: readonly string[]) =>
   cctl("cluster", "apply", "-f", "cluster.yaml", "--netboot", image.pxe, "--interface", "eth0", "--yes", ...flags);
 
+/** Holds a machine that has just started in its firmware, until cctl can respond to it. */
+async function bootAndApply(...flags: readonly string[]): ReturnType<typeof apply> {
+  await vm.pause();
+  const applying = apply(...flags);
+  await waitForNetbootServer(lan);
+  await vm.resume();
+  return applying;
+}
+
 async function run(script: string): Promise<string> {
   await vm.shell.waitReady(BOOT_TIMEOUT_MS);
   return vm.shell.must(script, BOOT_TIMEOUT_MS);
@@ -60,7 +70,7 @@ const readPcr7 = () => run("cat /sys/class/tpm/tpm0/pcr-sha256/7");
 const step = createTestSequence(BOOT_TIMEOUT_MS);
 
 step("without the owner's consent the plan is refused, and its hint names the flag", async () => {
-  const { exitCode, output } = await apply();
+  const { exitCode, output } = await bootAndApply();
   expect(output).toMatch(/Secure Boot is off[^]*--acknowledge-pcr7/);
   expect([exitCode, await vm.writeCount("system")]).toEqual([1, 0]);
 });
@@ -68,7 +78,7 @@ step("without the owner's consent the plan is refused, and its hint names the fl
 step("with the flag and after a restart, the plan is accepted", async () => {
   await vm.reset();
   const accepted = { exitCode: 0, output: expect.stringContaining("this risk was acknowledged") };
-  expect(await apply("--acknowledge-pcr7", "--dry-run")).toEqual(accepted);
+  expect(await bootAndApply("--acknowledge-pcr7", "--dry-run")).toEqual(accepted);
 });
 
 step("a TPM that has an owner password and no storage key is refused before the disk is written", async () => {

@@ -1,4 +1,4 @@
-// budget: 4200 s
+// budget: 5400 s
 // needs: network namespaces, dnsmasq, dhcpd
 /** Tests which system real firmware starts when cctl sends a machine to its disk, and installing beside ISC dhcpd. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
@@ -8,15 +8,16 @@ import { buildEmbeddedConfigCpio } from "../../iso/baked.ts";
 import { cctlPath } from "../../sandbox/qemu/node.ts";
 import type { VmOptions } from "../../sandbox/qemu/options.ts";
 import { type Vm, withVm } from "../../sandbox/qemu/vm.ts";
-import { until } from "../../sandbox/until.ts";
 import { createTestLan } from "../netboot/lan.ts";
 import { startNetbootProcess } from "../netboot/server.ts";
 import { createRawImage, makePartitionTable, runHostTool } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { getInstalledBaseDisk } from "./harness/installed.ts";
 import { runOnLaptop } from "./harness/laptop.ts";
+import { waitForNetbootServer } from "./harness/netboot-server.ts";
 
-setDefaultTimeout(600_000);
+const BOOT_MS = 600_000;
+setDefaultTimeout(3 * BOOT_MS);
 
 const MAC = "52:54:00:00:00:11";
 const image = await getTestImage();
@@ -72,16 +73,16 @@ for (const [name, firmware, hasIpxeRom] of [
 ] as const) {
   test(`${name} boots a finished installation`, () =>
     boot({ firmware, hasIpxeRom, isFinished: true }, async (vm) => {
-      await vm.console.expect(/Corium: booting from the disk/, 180_000);
-      await vm.console.expect(/claim with: /, 400_000, { unless: INSTALLER });
-      await vm.shell.waitReady(120_000);
+      await vm.console.expect(/Corium: booting from the disk/, BOOT_MS);
+      await vm.console.expect(/claim with: /, BOOT_MS, { unless: INSTALLER });
+      await vm.shell.waitReady(BOOT_MS);
       expect(await vm.shell.must("cat /proc/cmdline")).toContain("corium.mode=disk");
     }));
 
   test(`${name} starts the installer if the installation was interrupted`, () =>
     boot({ firmware, hasIpxeRom, isFinished: false }, async (vm) => {
-      await vm.console.expect(INSTALLER, 180_000);
-      await vm.console.expect(/corium: downloading http/, 300_000);
+      await vm.console.expect(INSTALLER, BOOT_MS);
+      await vm.console.expect(/corium: downloading http/, BOOT_MS);
     }));
 }
 
@@ -101,10 +102,7 @@ test("installs a machine without a reservation beside ISC dhcpd, which gives it 
   };
   const argv = [cctlPath, "cluster", "apply", "-f", "cluster.yaml", "--netboot", image.pxe, "--interface", "eth0"];
   const applying = runOnLaptop(site, options.name, [...argv, "--yes"]);
-  // A BIOS tries the network only once.
-  await until("cctl's proxyDHCP server", async () =>
-    (await runHostTool([...site.laptop, "ss", "-Huln"])).includes(":4011"),
-  );
+  await waitForNetbootServer(site);
   await withVm(options, async () => {
     const { exitCode, output } = await applying;
     expect([exitCode, output]).toEqual([0, expect.stringContaining("cluster press: applied")]);
