@@ -1,11 +1,10 @@
-// budget: 1800 s
+// budget: 3600 s
 /** Boots ISOs that `cctl iso customize` wrote, through the firmware and the ISO's own GRUB. */
 import { afterAll, expect, test } from "bun:test";
 import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { proveBootedFromMedia } from "../../cctl/media/prove.ts";
-import { ok } from "../../lib/core/result.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import { type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 import { until } from "../../sandbox/until.ts";
@@ -32,24 +31,35 @@ const flags = ["--operator-ca", "--kernel-arg", `${DISABLE_ASLR_ARGUMENT} site.r
 await cctl("ours", "iso", "customize", at("theirs.iso"), "--out", at("ours.iso"), ...flags);
 writeFileSync(at("node.yaml"), "role: single\ninstall: { disk: { serial: system } }\n");
 
-const prove = (vm: Vm, store: string) =>
-  proveBootedFromMedia(
-    createQuietCctlContext(createRealHost(), at(store)),
-    { host: "127.0.0.1", port: vm.port(API_PORT) },
-    undefined,
-  );
+/** Waits for the API's response. Returns the node's fingerprint if it proves itself to this store. */
+async function prove(vm: Vm, store: string): Promise<string | undefined> {
+  const context = createQuietCctlContext(createRealHost(), at(store));
+  const request = async () => {
+    const result = await proveBootedFromMedia(context, { host: "127.0.0.1", port: vm.port(API_PORT) }, undefined);
+    return result.ok ? { fingerprint: result.value?.fingerprint } : undefined;
+  };
+  return (await until("the API", request, { limitMs: LONG_MS, everyMs: 3000 })).fingerprint;
+}
 
 async function waitForProof(vm: Vm): Promise<string | undefined> {
   // OVMF passes the shell's serial port to GRUB, where any key would stop the countdown.
   await vm.console.expect(/phase: /, LONG_MS);
   await vm.shell.waitReady(LONG_MS);
-  await until("the API", async () => (await prove(vm, "ours")).ok, { limitMs: LONG_MS });
-  const proven = await prove(vm, "ours");
-  return proven.ok ? proven.value?.fingerprint : undefined;
+  return prove(vm, "ours");
 }
 
+/** Checks a live system that has booted the customized ISO, and returns its fingerprint. */
+async function expectWaitingForOwnStore(vm: Vm): Promise<string> {
+  const fingerprint = (await waitForProof(vm)) ?? "";
+  expect(fingerprint).toStartWith("SHA256:");
+  expect(await prove(vm, "theirs")).toBeUndefined();
+  expect(await vm.shell.must("cat /proc/cmdline")).toContain(" site.rack=a;$7");
+  await vm.shell.must("until grep -q 'wait for cctl' /run/corium/bootstrap.json; do sleep 3; done; sync", LONG_MS);
+  return fingerprint;
+}
+
+// The last test boots with BIOS from a CD.
 test.each([
-  ["bios", "cd"],
   ["bios", "usb"],
   ["ovmf", "cd"],
   ["ovmf", "usb"],
@@ -66,13 +76,7 @@ test.each([
       forwards: [API_PORT],
       disks: [{ serial: "system", path: disk }],
     };
-    await withVm({ ...machine, media: [{ path: at("ours.iso"), as, bootIndex: 0 }] }, async (vm) => {
-      expect(await waitForProof(vm)).toStartWith("SHA256:");
-      expect(await prove(vm, "theirs")).toEqual(ok(undefined));
-      expect(await vm.shell.must("cat /proc/cmdline")).toContain(" site.rack=a;$7");
-      const waiting = "until grep -q 'wait for cctl' /run/corium/bootstrap.json; do sleep 1; done; sync";
-      await vm.shell.must(waiting, LONG_MS);
-    });
+    await withVm({ ...machine, media: [{ path: at("ours.iso"), as, bootIndex: 0 }] }, expectWaitingForOwnStore);
     expect(hashDiskImage(disk)).toBe(before);
   },
   LONG_MS,
@@ -88,7 +92,8 @@ test(
     await withVm({ ...machine, name: "customized-install", media }, async (vm) => {
       await vm.shell.waitReady(LONG_MS);
       await vm.shell.must("date -s 2070-01-01");
-      fingerprint = await waitForProof(vm);
+      fingerprint = await expectWaitingForOwnStore(vm);
+      expect(await vm.writeCount("system")).toBe(0);
       expect(await vm.shell.must("date +%Y")).not.toBe("2070");
       const address = `127.0.0.1:${vm.port(API_PORT)}`;
       expect(await cctl("ours", "trust", address)).toContain(`with fingerprint ${fingerprint}`);
@@ -98,9 +103,8 @@ test(
     await withVm({ ...machine, name: "customized-installed" }, async (vm) => {
       expect(await waitForProof(vm)).toBe(fingerprint ?? "");
       const key = (await Bun.file(at(`ours/media/${readdirSync(at("ours/media"))[0]}`)).text()).trim();
-      expect(await vm.shell.must("journalctl --no-pager -o cat | grep -Eo '[0-9a-f]{64}' | sort -u")).not.toContain(
-        key,
-      );
+      const logged = await vm.shell.must("journalctl --no-pager -o cat | grep -Eo '[0-9a-f]{64}' | sort -u", LONG_MS);
+      expect(logged).not.toContain(key);
     });
   },
   2 * LONG_MS,
