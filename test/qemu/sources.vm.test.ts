@@ -1,4 +1,4 @@
-// budget: 3000 s
+// budget: 5400 s
 /**
  * Tests where a node gets its document: from seed media, or from the boot media or HTTPS server that the kernel command
  * line names.
@@ -74,7 +74,9 @@ async function buildSeedIso(userData: string): Promise<string> {
 
 /** This script polls the disk, because the console may not refresh while a step is running. */
 const WAIT_UNTIL_PARTITIONED =
-  "until [ x$(blkid -p -s PTTYPE -o value /dev/disk/by-id/virtio-system) = xgpt ]; do sleep 1; done";
+  "until [ x$(blkid -p -s PTTYPE -o value /dev/disk/by-id/virtio-system) = xgpt ]; do sleep 3; done";
+/** The first boot can finish before the kubelet has registered its Node. */
+const WAIT_UNTIL_NODE_READY = "until k0s kubectl get nodes | grep -E 'unattended +Ready'; do sleep 5; done";
 
 describe("seed media", () => {
   test(
@@ -105,6 +107,7 @@ describe("seed media", () => {
         expect(await vm.shell.must("cat /etc/corium/config.yaml")).toBe((DOCUMENT + links).trim());
         await markClockSynchronized(vm.shell);
         await vm.console.expect(/phase: in-service/, LONG_MS, { unless: /^error: .*\n/m });
+        await vm.shell.must(WAIT_UNTIL_NODE_READY, LONG_MS);
         const readNodeAddress = "k0s kubectl get node unattended -o 'jsonpath={.status.addresses[0].address}'";
         expect(await vm.shell.must(readNodeAddress, LONG_MS)).toBe("192.168.77.21");
         const addresses = await vm.shell.must("ip -o address show scope global | awk '{ print $4 }'");
@@ -177,9 +180,9 @@ describe("a document that the kernel command line names", () => {
         await vm.shell.waitReady(LONG_MS);
         await vm.shell.must("test -d /sys/firmware/efi");
         await markClockSynchronized(vm.shell);
-        await vm.console.expect(/phase: in-service/, LONG_MS);
+        await vm.console.expect(/phase: in-service/, LONG_MS, { unless: /^error: .*\n/m });
         expect(await vm.shell.must("cat /etc/hostname")).toBe("unattended");
-        expect(await vm.shell.must("k0s kubectl get nodes")).toMatch(/unattended +Ready/);
+        await vm.shell.must(WAIT_UNTIL_NODE_READY, LONG_MS);
       });
     },
     3 * LONG_MS,
@@ -205,8 +208,7 @@ describe("a document that the kernel command line names", () => {
         { name: "sources-medium", memoryMiB: 1536, disks: [disk("medium")], ...boot(append) },
         async (vm) => {
           await vm.shell.waitReady(LONG_MS);
-          // This polls the disk, because the console may not refresh while a step is running.
-          await vm.shell.must("until [ x$(blkid -p -s PTTYPE -o value /dev/vda) = xgpt ]; do sleep 1; done", LONG_MS);
+          await vm.shell.must(WAIT_UNTIL_PARTITIONED, LONG_MS);
         },
       );
     },

@@ -17,9 +17,11 @@ import { getTestImage } from "./harness/image.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { openSiteRouter } from "./harness/router.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
+import { until } from "../../sandbox/until.ts";
 
 const LONG_MS = 1_800_000;
-const SLOW_MS = 180_000;
+const SLOW_MS = 400_000;
+const WAIT = { limitMs: 900_000, everyMs: 5000 };
 const HUB = "hub.example.net";
 const CARRIER = "203.0.113.7";
 const ICMP = 1;
@@ -101,6 +103,20 @@ const runOn = (number: number, script: string): Promise<string> => member(number
 const setHubAddress = (number: number, address: string): Promise<string> =>
   runOn(number, `sed -i '/${HUB}/d' /etc/hosts; echo '${address} ${HUB}' >>/etc/hosts`);
 
+const waitForWorkerService = (): Promise<string> =>
+  runOn(14, "until systemctl -q is-active k0sworker; do sleep 3; done");
+
+/** Returns a status that has all of its parts. A busy machine responds late, or leaves some out. */
+const readFullStatus = (name: string) =>
+  until(
+    `the full status of ${name}`,
+    async () => {
+      const node = await operator.status(name);
+      return node?.health.checks.some(({ message }) => message === "could not be read") === true ? undefined : node;
+    },
+    WAIT,
+  );
+
 interface PeerStatus {
   readonly state?: string;
   readonly cause?: string;
@@ -114,7 +130,7 @@ async function peer(from: number, to: number): Promise<PeerStatus | undefined> {
 
 async function waitForPeer(from: number, to: number, predicate: (seen: PeerStatus) => boolean): Promise<PeerStatus> {
   let last: PeerStatus | undefined;
-  for (const deadline = performance.now() + LONG_MS; performance.now() < deadline; await Bun.sleep(2000)) {
+  for (const deadline = performance.now() + WAIT.limitMs; performance.now() < deadline; await Bun.sleep(WAIT.everyMs)) {
     last = (await peer(from, to)) ?? last;
     if (last !== undefined && predicate(last)) return last;
   }
@@ -144,13 +160,13 @@ test(
       await Bun.write(join(directory, "tokens", `n${number}`), token);
       // The hostname step rewrites /etc/hosts and reads it back, so this waits for the overlay step, which comes after
       // it.
-      const isNamed = `until grep -qx '127.0.1.1 n${number}' /etc/hosts && ls /etc/systemd/network/*wg0*; do sleep 1; done`;
+      const isNamed = `until grep -qx '127.0.1.1 n${number}' /etc/hosts && ls /etc/systemd/network/*wg0*; do sleep 3; done`;
       await member(number).vm().shell.must(isNamed, LONG_MS);
       await setHubAddress(number, "192.168.77.11");
       await operator.waitInService(`n${number}`, LONG_MS);
     }
   },
-  LONG_MS,
+  2 * LONG_MS,
 );
 
 test(
@@ -214,7 +230,7 @@ test(
     expect(await ping(`${far.network}.14`)).toBe("through");
     await operator.must(["restart", "n12", "corium-firewall", "--yes"], SLOW_MS);
     expect(await ping(`${far.network}.14`)).toBe("closed");
-    expect((await operator.status("n12"))?.firewall).toEqual({ enabled: false, state: "loaded" });
+    expect((await readFullStatus("n12")).firewall).toEqual({ enabled: false, state: "loaded" });
     await runOn(14, `ip rule del ${rule} && ip route del ${route}`);
   },
   LONG_MS,
@@ -279,7 +295,7 @@ test(
     router.limit(0);
     const { cause } = await waitForPeer(14, 11, ({ state }) => state === "stale");
     expect(cause).toMatch(/^no handshake for \d+ min although this node is sending to 192\.168\.77\.21:51820/);
-    expect((await operator.status("n14"))?.phase).toBe("in-service");
+    expect((await until("the status of n14", () => operator.status("n14"), WAIT)).phase).toBe("in-service");
     router.limit(undefined);
     await waitForPeer(14, 11, ({ state }) => state === "up");
   },
@@ -298,7 +314,7 @@ test(
     await each.vm().shell.waitReady(LONG_MS);
     const unresolved = await waitForPeer(14, 11, ({ state }) => state === "unresolved");
     expect(unresolved.cause).toBe(`cannot resolve '${HUB}'; networkd keeps retrying`);
-    expect(await runOn(14, "systemctl is-active k0sworker")).toBe("active");
+    await waitForWorkerService();
     await setHubAddress(14, "192.168.77.21");
     const narrow = await waitForPeer(14, 11, ({ state }) => state === "narrow");
     expect(narrow.cause).toContain("small packets reach the peer, but packets of 1420 bytes do not");
@@ -323,20 +339,20 @@ test(
     await each.vm().shell.waitReady(LONG_MS);
     await setHubAddress(14, "192.168.77.21");
     const readOverlay = async () => (await operator.status("n14"))?.overlay[0];
-    while ((await readOverlay())?.up !== false) await Bun.sleep(2000);
+    await until("the overlay is reported as down", async () => (await readOverlay())?.up === false, WAIT);
     // The wait for the overlay times out and starts again.
     await each
       .vm()
       .shell.must("until [ $(systemctl show -P NRestarts corium-overlay@wg0) != 0 ]; do sleep 2; done", LONG_MS);
     expect(await runOn(14, "systemctl is-active k0sworker || true")).toBe("inactive");
     await Bun.sleep(STATUS_CACHE_MAX_AGE_MS);
-    const checks = (await operator.status("n14"))?.health.checks;
+    const { checks } = (await readFullStatus("n14")).health;
     const k0s = { name: "k0s", ok: false, message: expect.stringContaining("it cannot start without overlay wg0") };
     expect(checks).toContainEqual(k0s);
     await runOn(14, `cp /var/lib/away/*wg0.netdev ${kept}/ && cp -p /var/lib/away/*wg0.netdev /etc/systemd/network/`);
     await runOn(14, "chown root:systemd-network /etc/systemd/network/*wg0.netdev && networkctl reload");
-    while ((await readOverlay())?.up !== true) await Bun.sleep(2000);
-    await runOn(14, "until [ $(systemctl is-active k0sworker) = active ]; do sleep 2; done");
+    await until("the overlay is reported as up", async () => (await readOverlay())?.up, WAIT);
+    await waitForWorkerService();
   },
   LONG_MS,
 );

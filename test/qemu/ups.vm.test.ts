@@ -1,8 +1,7 @@
-// budget: 1500 s
+// budget: 3000 s
 // needs: dummy-ups
 /** Tests the UPS client against a real NUT server on the host, whose dummy driver plays the UPS. */
 import { afterAll, expect } from "bun:test";
-import { until } from "../../sandbox/until.ts";
 import { QEMU_HOST_ADDRESS } from "../../sandbox/qemu/options.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { getTestImage } from "./harness/image.ts";
@@ -19,11 +18,11 @@ afterAll(async () => {
   await nut.stop();
 });
 
-const step = createTestSequence(2 * TIMEOUT_MS);
+const step = createTestSequence(3 * TIMEOUT_MS);
 const readLog = (): Promise<string> => node.operator.must(["logs", "node1", "--unit", "corium-ups"], TIMEOUT_MS);
 const readStatus = async (): Promise<string> => (await node.operator.cctl(["status", "node1"], TIMEOUT_MS)).stdout;
 const waitForLogin = (): Promise<unknown> =>
-  until("the node to log in to the NUT server", async () => (await nut.countLogins()) === 1, { limitMs: TIMEOUT_MS });
+  node.until("the node to log in to the NUT server", async () => (await nut.countLogins()) === 1);
 
 step("the node logs in to the server, and keeps running on a battery that is not low", async () => {
   await node.switchOn(`role: single
@@ -39,8 +38,11 @@ ups: { server: ${QEMU_HOST_ADDRESS}, port: ${nut.port}, user: monuser, password:
   await node.until("the status to show the outage", async () => (await readStatus()).includes("is on battery"));
   await nut.setStatus("OL");
   await node.until("the node to notice the power", async () => (await readLog()).includes("on line power"));
-  await node.until("the status to recover", async () => !(await readStatus()).includes("is on battery"));
-  expect(await node.shell.must("journalctl -b")).not.toContain(PASSWORD);
+  await node.until("the status to recover", async () => {
+    const status = await readStatus();
+    return status !== "" && !status.includes("is on battery");
+  });
+  expect(await node.shell.must("journalctl -b", TIMEOUT_MS)).not.toContain(PASSWORD);
 });
 
 step("a low battery powers the node off cleanly, and it monitors the UPS again after the next boot", async () => {

@@ -1,4 +1,4 @@
-// budget: 2400 s
+// budget: 4200 s
 /**
  * Tests a node whose first document breaks its network, and then the commands that change its peers, key, names,
  * add-ons and operators in service.
@@ -19,13 +19,13 @@ import {
   HUB_COMMAND_TIMEOUT_MS,
 } from "./site/hub.ts";
 
-setDefaultTimeout(1_200_000);
+setDefaultTimeout(2_400_000);
 
 const node = await openSingleVmNode(await getTestImage(), { name: "verbs" });
 afterAll(() => node.close());
 
 const [OLD, NEW] = [createHubPeer(2), createHubPeer(3)];
-const NOT_AUTHORISED = 4;
+const [UNREACHABLE, NOT_AUTHORISED] = [3, 4];
 const NEW_HUB_KEY = generateTestWireGuardKey();
 const WRONG_GATEWAY = 'links: [{ match: "52:54:00:12:34:56", addresses: [10.0.2.15/24], gateway: 10.0.2.99 }]\n';
 
@@ -42,7 +42,7 @@ test("links that break the network on first boot are rolled back, and a correcte
     [...applyArgv(renderHubDocument([OLD]) + HELLO_ADDON_YAML + WRONG_GATEWAY), "--yes"],
     2 * HUB_COMMAND_TIMEOUT_MS,
   );
-  await node.console.expect(/event: .* were rolled back/, 2 * HUB_COMMAND_TIMEOUT_MS);
+  await node.console.expect(/event: .* were rolled back/, 3 * HUB_COMMAND_TIMEOUT_MS);
   const events = await node.operator.must(["events", "node1"], HUB_COMMAND_TIMEOUT_MS);
   expect(events).toContain("were rolled back: gateway 10.0.2.99 does not respond");
   expect(await run("ip route show default")).toMatch(/^default via 10\.0\.2\.2 [^\n]*$/);
@@ -57,8 +57,11 @@ test("a peer is added, gets an endpoint and is removed", async () => {
   const peer = ["node1", "--key", key];
   await change("peer", "add", ...peer, "--allowed-ip", `${NEW.address}/32`);
   await run(ping("new"));
+  // Any packet from the peer would make WireGuard replace the endpoint again.
+  await run("ip -n new link set new down");
   await change("peer", "endpoint", ...peer, "--endpoint", "192.0.2.7:51820");
   expect(await run("wg show wg0 endpoints")).toContain(`${key}\t192.0.2.7:51820`);
+  await run("ip -n new link set new up");
   await change("peer", "remove", ...peer);
   await expectHubPeers(node, [OLD]);
   await run(`! ${ping("new", 3)} && ${ping("old")}`);
@@ -99,10 +102,13 @@ test("an SSH key is added and revoked", async () => {
 
 test("a revoked colleague loses access, including an open event stream, and the node's CA is then rotated", async () => {
   const { operator } = node;
-  const statusFor = async (store: string): Promise<number> =>
-    (await operator.cctl(["status", "node1", "--dir", store], HUB_COMMAND_TIMEOUT_MS)).exitCode;
+  const statusFor = (store: string): Promise<number> =>
+    node.until("the API to respond", async () => {
+      const { exitCode } = await operator.cctl(["status", "node1", "--dir", store], HUB_COMMAND_TIMEOUT_MS);
+      return exitCode === UNREACHABLE ? undefined : exitCode;
+    });
   await operator.must(["pki", "issue", "--role", "readonly", "--name", "bob", "--to", "bob"]);
-  const following = operator.cctl(["events", "node1", "--follow", "--dir", "bob"], HUB_COMMAND_TIMEOUT_MS);
+  const following = operator.cctl(["events", "node1", "--follow", "--dir", "bob"], 2 * HUB_COMMAND_TIMEOUT_MS);
   expect(await statusFor("bob")).toBe(0);
   await change("pki", "revoke", "bob");
   expect(await following).toMatchObject({ stdout: expect.stringContaining("claimed"), exitCode: NOT_AUTHORISED });

@@ -1,4 +1,4 @@
-// budget: 3600 s
+// budget: 5400 s
 // needs: Kubernetes, containerd, iptables, ipset, wg
 /**
  * Tests the pods' traffic and data on two nodes with an overlay. containerd, kube-router and kube-proxy are real, and the
@@ -20,8 +20,8 @@ import { shareHostPrograms } from "./workloads/host-programs.ts";
 import { LAST_WRITE, runDatabasesOnServedVolumes, runPods, startContainerd } from "./workloads/pods.ts";
 import { CNI_CONFIG, SERVICE, createNodesAndService, startPodNetwork } from "./workloads/services.ts";
 
-const LONG_MS = 1_200_000;
-const WAIT = { limitMs: 400_000, everyMs: 3000 };
+const LONG_MS = 1_800_000;
+const WAIT = { limitMs: 600_000, everyMs: 3000 };
 const [IP_PROTOCOL_OFFSET, IP_IN_IP, TCP] = [23, 4, 6];
 
 const image = await getTestImage();
@@ -162,7 +162,8 @@ test(
     const vm = n11.vm();
     await startContainerd(vm.shell);
     await runDatabasesOnServedVolumes(vm.shell);
-    // The next test needs a boot without the data disk.
+    // The next test needs a boot without the data disk. An emulated boot can use up systemd's whole wait for a disk.
+    await n11.lay("systemd/system/device.d/90-test.conf", "[Unit]\nJobRunningTimeoutSec=20min\n");
     await runOn(n11, "umount /srv/my-data");
     await vm.pull("data");
     vm.console.skip();

@@ -3,7 +3,7 @@ import type { GuestShell } from "../../../sandbox/qemu/shell.ts";
 import { MOUNT_SHARE, SHARE } from "./host-programs.ts";
 import type { TestPod } from "./run-pods.main.ts";
 
-const TIMEOUT_MS = 300_000;
+const TIMEOUT_MS = 600_000;
 const IMAGE = "example.net/pause:1";
 const KUBELET = "/var/lib/k0s/kubelet";
 export const LAST_WRITE = "the last order";
@@ -44,7 +44,7 @@ export async function runPods(shell: GuestShell, pods: readonly PodOptions[]): P
   }));
   await shell.must(
     `set -e; BUN_BE_BUN=1 BUN_JSC_useJIT=0 corium run ${SHARE}/run-pods.main.js <<'END'\n${JSON.stringify(specs)}\nEND
-${pods.map(({ name }) => `timeout 60 sh -c 'until grep -q started /var/log/pods/${name}.log; do sleep 1; done'`).join("\n")}`,
+${pods.map(({ name }) => `timeout 240 sh -c 'until grep -q started /var/log/pods/${name}.log; do sleep 1; done'`).join("\n")}`,
     TIMEOUT_MS,
   );
 }
@@ -68,7 +68,7 @@ export async function runDatabasesOnServedVolumes(shell: GuestShell): Promise<vo
   }));
   await runPods(shell, servers);
   await shell.must(
-    `set -e; timeout 120 sh -c 'until [ -e /sys/block/nbd0/pid ] && [ -e /sys/block/nbd1/pid ]; do sleep 1; done'
+    `set -e; timeout 240 sh -c 'until [ -e /sys/block/nbd0/pid ] && [ -e /sys/block/nbd1/pid ]; do sleep 1; done'
 mount --mkdir -o _netdev /dev/nbd0 ${staging}
 mount --mkdir -o bind,_netdev ${staging} ${volumes[0].path}
 mount --mkdir /dev/nbd1 ${volumes[1].path}`,

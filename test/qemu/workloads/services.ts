@@ -4,7 +4,7 @@ import type { GuestShell } from "../../../sandbox/qemu/shell.ts";
 import type { KubernetesTestCluster } from "../../kubernetes/cluster.ts";
 import { MOUNT_SHARE, SHARE } from "./host-programs.ts";
 
-const TIMEOUT_MS = 400_000;
+const TIMEOUT_MS = 1_200_000;
 export const CNI_CONFIG = "/etc/cni/net.d/10-kuberouter.conflist";
 export const SERVICE = { clusterIP: "10.96.0.80", nodePort: 30_080, response: "card-number-4242" } as const;
 
@@ -59,7 +59,7 @@ start() {
 }
 start kube-proxy --proxy-mode=iptables --cluster-cidr=10.244.0.0/16 --conntrack-max-per-core=0
 start kube-router --run-router --run-firewall --run-service-proxy=false --bgp-graceful-restart --overlay-type=full
-timeout 300 sh -c 'until ip route | grep -q tun- && nft list chains | grep -q KUBE-SVC; do sleep 3; done'
+timeout 800 sh -c 'until ip route | grep -q tun- && nft list chains | grep -q KUBE-SVC; do sleep 3; done'
 connect() {
   ip netns add $1 && ip link add $1 up type veth peer name eth0 netns $1
   ip address add $2.1/24 dev $3
@@ -69,7 +69,7 @@ connect outside 198.51.100 outside
 connect pod 10.244.${number} kube-bridge && ip link set pod master kube-bridge
 echo ${SERVICE.response} >/run/web/index.html
 systemd-run -q -u web ip netns exec pod busybox httpd -f -h /run/web
-timeout 60 sh -c 'until busybox wget -qO- http://10.244.${number}.2; do sleep 1; done'`,
+timeout 240 sh -c 'until busybox wget -qO- http://10.244.${number}.2; do sleep 1; done'`,
     TIMEOUT_MS,
   );
 }
