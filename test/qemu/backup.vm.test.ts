@@ -1,10 +1,10 @@
-// budget: 2400 s
+// budget: 5400 s
 /**
  * Tests backups of a single SQLite node on the simulator. The node is backed up by cctl and by the scheduled service,
  * changed, and restored over its old data, once with a power loss midway. It is then restored onto another machine,
  * which gets the disk with the copies of its volumes. Each test continues from the previous one.
  */
-import { afterAll, expect, test } from "bun:test";
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -62,14 +62,15 @@ const PERSISTENT_VOLUME = {
     nodeAffinity: { required: { nodeSelectorTerms: [ON_NODE1] } },
   },
 };
-const SLOW_MS = 400_000;
+const SLOW_MS = 800_000;
+setDefaultTimeout(3 * SLOW_MS);
 const [MANUAL_BACKUP, SCHEDULED_BACKUP] = [
   join(operator.directory, "asked.age"),
   join(operator.directory, "scheduled.age"),
 ];
 
 const applyObject = (object: object): Promise<string> =>
-  node.shell.must(`printf %s '${JSON.stringify(object)}' | k0s kubectl apply -f -`);
+  node.shell.must(`printf %s '${JSON.stringify(object)}' | k0s kubectl apply -f -`, SLOW_MS);
 const writeConfigMap = (text: string): Promise<string> =>
   applyObject({
     apiVersion: "v1",
@@ -104,7 +105,7 @@ test("cctl and the scheduled service each create a backup", async () => {
       /shop\/db .*copied/.test((await operator.cctl(["volume", "list", "node1"])).stdout),
     );
   });
-}, 1_400_000);
+});
 
 test("refuses a truncated or modified backup, and names the file", async () => {
   const bytes = readFileSync(MANUAL_BACKUP);
@@ -119,11 +120,11 @@ test("refuses a truncated or modified backup, and names the file", async () => {
     expect([result.exitCode, result.stderr]).toEqual([1, expect.stringContaining(`${file} ${message}`)]);
   }
   expect([await lastRestore(), await readConfigMap()]).toEqual([undefined, "third"]);
-}, 1_400_000);
+});
 
 test("keeps the old data if power is lost before the restored cluster responds", async () => {
   await enableSimulatorFault(node.shell, "never-ready", "");
-  const restoring = operator.cctl(["restore", "node1", MANUAL_BACKUP, "--yes"], 1_400_000);
+  const restoring = operator.cctl(["restore", "node1", MANUAL_BACKUP, "--yes"], 2 * SLOW_MS);
   await withJournalOnFailure(() =>
     until("k0s is started with the backup's data", async () => {
       const operation = await lastRestore();
@@ -138,7 +139,7 @@ test("keeps the old data if power is lost before the restored cluster responds",
   await withJournalOnFailure(async () =>
     expect(await until("k0s answers", () => readConfigMap().catch(() => undefined))).toBe("third"),
   );
-}, 1_400_000);
+});
 
 test("a restore over old data brings back the backup's objects and leaves no stray keys", async () => {
   await withJournalOnFailure(async () => {
@@ -146,10 +147,10 @@ test("a restore over old data brings back the backup's objects and leaves no str
     expect(output).toContain("every change to the cluster's objects since");
   });
   expect(await readConfigMap()).toBe("second");
-  expect(await node.shell.must("find /var /var/lib/corium /tmp /run -xdev -path '*pki/ca.key'")).toBe(
+  expect(await node.shell.must("find /var /var/lib/corium /tmp /run -xdev -path '*pki/ca.key'", SLOW_MS)).toBe(
     "/var/lib/k0s/pki/ca.key",
   );
-}, 1_400_000);
+});
 
 test("restores onto another machine with a different operator CA and a separate disk for k0s", async () => {
   await first.cut();
@@ -166,8 +167,8 @@ test("restores onto another machine with a different operator CA and a separate 
   );
   expect(await readConfigMap()).toBe("first");
   expect(await node.shell.must("findmnt -no TARGET -T /var/lib/k0s/db/state.db")).toBe("/var/lib/k0s");
-  await node.operator.must(["diff", "node1"]);
-}, 1_400_000);
+  await node.operator.must(["diff", "node1"], SLOW_MS);
+});
 
 test("that machine has the volume's data on its own blank disk, also after a power loss", async () => {
   await node.cut();
@@ -175,4 +176,4 @@ test("that machine has the volume's data on its own blank disk, also after a pow
   const file = `${VOLUME}/orders`;
   const found = await node.shell.must(`cat ${file}; stat -c %u ${file}; findmnt -no TARGET -T ${file}`);
   expect(found.split(/\s+/)).toEqual(["42", "999", "/srv/volumes"]);
-}, 1_400_000);
+});

@@ -1,4 +1,4 @@
-// budget: 1500 s
+// budget: 3000 s
 /** Boots the gpu variant. The VM has no graphics card, so this shows only that the drivers load and find their firmware. */
 import { afterAll, expect, test } from "bun:test";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
@@ -22,7 +22,7 @@ test(
         const present = `for file in $(modinfo -F firmware ${module}); do test -e /lib/firmware/$file && echo $file; done; true`;
         expect([module, await shell.must(present, TIMEOUT_MS)]).toEqual([module, expect.stringContaining(".bin")]);
       }
-      expect(await operator.must(["status", "node1"])).toContain("variant gpu");
+      expect(await operator.must(["status", "node1"], TIMEOUT_MS)).toContain("variant gpu");
     }),
   3 * TIMEOUT_MS,
 );

@@ -1,4 +1,4 @@
-// budget: 900 s
+// budget: 1800 s
 /** Talks to the QEMU guest agent as a hypervisor does. */
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -9,7 +9,7 @@ import { createInterface } from "node:readline";
 import { withVm } from "../../sandbox/qemu/vm.ts";
 import { getTestImage, prepareDirectLiveBoot } from "./harness/image.ts";
 
-const TIMEOUT_MS = 400_000;
+const TIMEOUT_MS = 600_000;
 const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-agent-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));

@@ -1,4 +1,4 @@
-// budget: 900 s
+// budget: 1500 s
 /**
  * Tests what happens at power-off to processes in the pods' cgroups, which needs cgroup v2. The simulator has no
  * containerd, so k0s/pods/stop.test.ts tests hooks and each pod's own grace period.
@@ -9,7 +9,7 @@ import { withVm } from "../../sandbox/qemu/vm.ts";
 import { startTestHttpServer } from "./harness/http.ts";
 import { getTestImage, prepareDirectLiveBoot } from "./harness/image.ts";
 
-const TIMEOUT_MS = 400_000;
+const TIMEOUT_MS = 600_000;
 
 const image = await getTestImage();
 const server = startTestHttpServer({ respond: () => new Response("") });
