@@ -10,7 +10,6 @@ export const guidePaths = [
   "docs/guides/use-cctl.md",
   "docs/guides/apply-changes.md",
   "docs/guides/access.md",
-  "docs/guides/logs.md",
 ] as const;
 
 /** The guides, plus the pages that have no commands to follow. */
