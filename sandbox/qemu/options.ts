@@ -129,6 +129,6 @@ export const QEMU_HOST_ADDRESS = "10.0.2.2";
 
 /**
  * The kernel argument that turns off address randomization. QEMU translates a library again for each address at which
- * it is mapped, which takes up much of an emulated first boot (docs/benchmarks.md).
+ * it is mapped, which takes up much of an emulated first boot.
  */
 export const DISABLE_ASLR_ARGUMENT = "norandmaps";

@@ -71,7 +71,7 @@ export const validateBenchmark: Benchmark = {
       const ratio = times.validate.wallMs / times.version.wallMs;
       return [
         ...formatProgramTimes(times),
-        `validate takes ${ratio.toFixed(2)} times as long as version; the goal is at most 60 ms`,
+        `validate takes ${ratio.toFixed(2)} times as long as version`,
       ];
     } finally {
       rmSync(directory, { recursive: true, force: true });
