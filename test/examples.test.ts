@@ -9,7 +9,6 @@ import type { CliCommandHandler, CommandIo } from "../lib/core/command.ts";
 import { diffCommand } from "../offline/diff.main.ts";
 import { validateCommand } from "../offline/offline.main.ts";
 import { renderCommand } from "../offline/render.main.ts";
-import { UNSUPPORTED_STORAGE_SECTIONS } from "../provision/storage/plan.ts";
 import { createOperatorCa } from "../lib/pki/issue.ts";
 import { fakeApi, readFakeClaimCode } from "./support/fake-api.ts";
 import {
@@ -59,33 +58,25 @@ describe("docs/examples", () => {
     expect(names.filter((name) => !/^\d\d-[a-z-]+\.yaml$/.test(name))).toEqual([]);
   });
 
-  test("each feature that this release does not implement is marked with a Not yet comment", () => {
-    const warned = examples.flatMap(({ name, text, parsed }) =>
-      parsed.findings.filter(({ code }) => code === "not-yet").map(({ message }) => ({ name, text, message })),
-    );
-    const silent = warned.filter(({ text, message }) => !text.includes(`# Not yet: ${message}.`));
-    expect(silent.map(({ name, message }) => `${name}: ${message}`)).toEqual([]);
-  });
-
-  test("every block of the schema, and every role, is in one of them", () => {
+  test("every implemented block of the schema, and every role, is in one of them", () => {
     const used = new Set(examples.flatMap(({ parsed }) => Object.keys(parsed.raw as object)));
     for (const block of ["cluster", "network", "join", "node", "addons", "manifests", "ha", "upgrades", "backup"]) {
       expect(used).toContain(block);
     }
-    for (const block of ["raid", "luks", "disks", "zfs", "wireguard", "api", "k0s", "install"])
+    for (const block of ["raid", "luks", "disks", "wireguard", "api", "k0s", "install"])
       expect(used).toContain(block);
     const roles = new Set(examples.map(({ parsed }) => parsed.document?.role));
     expect(roles).toEqual(new Set(["single", "controller", "controller+worker", "worker", undefined]));
   });
 
-  test.each(names)("%s is valid, with warnings only for features that are not implemented yet", async (name) => {
+  test.each(names)("%s is valid without a warning", async (name) => {
     const { status, out } = await run(validateCommand, ["--output", "json", join(examplesDirectory, name)]);
     const [report] = JSON.parse(out) as [{ valid: boolean; problems: { code: string }[] }];
     // The reader supplies this example's chart.
     const expected =
       name === "25-private-charts.yaml"
         ? [{ code: "missing-file", path: "addons[0].chart" }]
-        : report.problems.map(() => ({ code: "not-yet" }));
+        : [];
     expect(report).toMatchObject({ valid: true, problems: expected });
     expect(status).toBe(0);
   });
@@ -114,23 +105,16 @@ describe("docs/examples", () => {
     const argv = ["--output", "json", "--address", "192.0.2.11", join(examplesDirectory, name)];
     const { status, out, err } = await run(renderCommand, argv);
     const warnings = err.split("\n").filter((line) => /: (?:warning|error): /.test(line));
-    expect({
-      status,
-      warnings: warnings.filter((line) => !/: this release (?:makes|has) no/.test(line)),
-    }).toEqual({
-      status: 0,
-      warnings: [],
-    });
+    expect({ status, warnings }).toEqual({ status: 0, warnings: [] });
     const { files, units } = JSON.parse(out) as { files: Record<string, { content: string }>; units: string[] };
     expect(Object.keys(files)).toContain("/etc/hostname");
     const { document } = examples.find((example) => example.name === name)?.parsed ?? {};
     const hasK0s = units.some((unit) => /^k0s(?:controller|worker)\.service$/.test(unit));
     expect(hasK0s).toBe(document?.role !== undefined);
-    const blocks = UNSUPPORTED_STORAGE_SECTIONS.filter((kind) => (document?.[kind] ?? []).length > 0);
     const mounts = [...(document?.disks ?? []), ...(document?.raid ?? []), ...(document?.luks ?? [])].filter(
       (spec) => spec.mountPoint !== undefined,
     );
-    if (blocks.length === 0) expect(units.filter((unit) => unit.endsWith(".mount")).length).toBe(mounts.length);
+    expect(units.filter((unit) => unit.endsWith(".mount")).length).toBe(mounts.length);
   });
 
   test.each(names)("%s has no diff against itself", async (name) => {

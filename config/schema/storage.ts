@@ -315,7 +315,6 @@ export const zfsSchema = z
     entry: "immutable",
     description: "ZFS pools.",
     notYet: "this release has no ZFS, and its nodes refuse pools",
-    rule: "requires the ZFS variant of the image",
     examples: [
       [{ name: "tank", vdevs: [{ type: "mirror", devices: diskList(["0008", "0009"]) }], mountPoint: "/srv/tank" }],
     ],

@@ -124,7 +124,7 @@ function lintUnsupportedSections(document: StoragePlanInput["document"]): Findin
     code: "not-in-release",
     path: kind,
     message: "this image does not include ZFS (neither the kernel module nor the tools)",
-    hint: "use raid and luks instead, or install an image that includes ZFS",
+    hint: "remove the zfs block, and use raid and luks instead",
   }));
 }
 
