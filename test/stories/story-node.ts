@@ -64,12 +64,12 @@ export interface StoryNode {
   readonly close: () => Promise<void>;
 }
 
-const version = "0.1.0";
 const machineId = "0123456789abcdef0123456789abcdef";
 
 export async function startStoryNode(
   collectorOverrides: Partial<StatusCollectors> = {},
   address = "127.0.0.1",
+  version = "0.1.0",
 ): Promise<StoryNode> {
   const directory = mkdtempSync(join(tmpdir(), "corium-story-"));
   const real = { database: join(directory, "corium.db"), marker: join(directory, "bootstrapped") };

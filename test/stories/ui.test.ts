@@ -86,7 +86,8 @@ test("the link file logs in, and the overview shows a row per node, a hint per f
   await page.goto(pathToFileURL(ui.file).href);
   await waitForText("Warning: shop-3 is not reporting a status, shop-2 needs attention.");
   expect([page.url(), await page.evaluate("document.cookie")]).toEqual([`${ui.origin}/`, ""]);
-  expect(await rowOf("shop-1")).toMatch(/healthy.*in-sync.*0\.1\.0.*v1\.36.*cpu 12.*holds 192\.0\.2\.100/s);
+  expect(await rowOf("shop-1")).toMatch(/healthy.*in-sync.*v1\.36.*cpu 12.*holds 192\.0\.2\.100/s);
+  expect(await rowOf("shop-1")).toContain(nodes.healthy.services.version);
   expect(await rowOf("shop-2")).toMatch(/degraded.*drifted/s);
   expect(await rowOf("shop-3")).toMatch(/unreachable.*refused the connection/s);
   expect(await page.getByRole("listitem").first().innerText()).toMatch(

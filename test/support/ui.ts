@@ -18,6 +18,7 @@ import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import type { Clock } from "../../lib/core/ports.ts";
 import type { StatusCollectors } from "../../supervisor/status/status.ts";
+import packageJson from "../../package.json" with { type: "json" };
 import { type StoryNode, startStoryNode } from "../stories/story-node.ts";
 import { until } from "../../sandbox/until.ts";
 import { fakeApiServerProbe } from "./run-cctl.ts";
@@ -77,7 +78,7 @@ export async function createUiTestSite(clock: Clock = realClock) {
       collectors: Partial<StatusCollectors> = {},
       text = uiNodeDocument(name),
     ): Promise<StoryNode> {
-      const node = await startStoryNode(collectors);
+      const node = await startStoryNode(collectors, "127.0.0.1", packageJson.version);
       // Use real time, so that a client following the node does not fast-forward its clock by days.
       const own = { ...node.machine.clock };
       node.machine.clock.nowMs = () => Date.now();
