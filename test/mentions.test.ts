@@ -26,7 +26,7 @@ async function filesOf(...patterns: readonly string[]): Promise<readonly (readon
 const directories = "{api,apply,boot,cctl,config,disks,iso,k0s,lib,luks,provision,raid,state,supervisor,wireguard}";
 const sources = (await filesOf(`${directories}/**/*.ts`)).filter(([name]) => !name.endsWith(".test.ts"));
 /** The reference's first column is generated from the schema, and names each field relative to its block. */
-const pages = (await filesOf("README.md", "SECURITY.md", "docs/**/*.md")).map(
+const pages = (await filesOf("*.md", "docs/**/*.md")).map(
   ([name, text]) => [name, name === "docs/reference/document.md" ? text.replace(/^\| `\S+`/gm, "|") : text] as const,
 );
 const examples = await filesOf("docs/examples/*.yaml");
