@@ -88,7 +88,7 @@ export async function createTestCctlUser({
     command: command ?? [cctlPath],
     env: { PATH: process.env["PATH"] ?? "", HOME: directory, CORIUM_DIR: join(directory, "store"), NO_COLOR: "1" },
   };
-  const cctl: TestCctlUser["cctl"] = async (argv, timeoutMs = 60_000, stdin) => {
+  const cctl: TestCctlUser["cctl"] = async (argv, timeoutMs = 180_000, stdin) => {
     const child = Bun.spawn([...launch.command, ...argv], {
       cwd: directory,
       env: launch.env,
@@ -111,7 +111,7 @@ export async function createTestCctlUser({
   const status: TestCctlUser["status"] = async (name) => {
     await Bun.sleep(Math.max(0, (nextPollAtMs.get(name) ?? 0) - performance.now()));
     const startedMs = performance.now();
-    const result = await cctl(["status", name, "--output", "json"], 20_000);
+    const result = await cctl(["status", name, "--output", "json"], 60_000);
     nextPollAtMs.set(name, performance.now() + Math.min(3 * (performance.now() - startedMs), MAX_POLL_PAUSE_MS));
     return result.exitCode === 0 ? (JSON.parse(result.stdout) as NodeAnswer) : undefined;
   };
@@ -133,7 +133,7 @@ export async function createTestCctlUser({
         argv.push("--config", `${name}.yaml`);
       }
       for (;;) {
-        const result = await cctl(argv, 120_000);
+        const result = await cctl(argv, 300_000);
         if (result.exitCode === 0) return;
         // An emulated machine that shares the host with another one can be slower than cctl's timeout.
         if (result.exitCode !== EXIT_UNREACHABLE || performance.now() > deadline)

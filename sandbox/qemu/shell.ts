@@ -57,7 +57,7 @@ export function attachGuestShell(serial: SerialSession, name: string): GuestShel
     for (let at = 0; at < encoded.length || at === 0; at += CHUNK_LENGTH)
       await exchange(
         `printf %s '${encoded.slice(at, at + CHUNK_LENGTH)}' ${at === 0 ? ">" : ">>"}/run/.t64; rc=$?`,
-        30_000,
+        120_000,
       );
     const response = await exchange(
       "base64 -d </run/.t64 >/run/.t; sh /run/.t >/run/.to 2>/run/.te </dev/null; rc=$?; " +
@@ -78,7 +78,7 @@ export function attachGuestShell(serial: SerialSession, name: string): GuestShel
     return next;
   }
 
-  const run: GuestShell["run"] = (script, timeoutMs = 60_000) => queue(() => runNow(script, timeoutMs));
+  const run: GuestShell["run"] = (script, timeoutMs = 180_000) => queue(() => runNow(script, timeoutMs));
   return addRunOrThrowMethod(name, {
     run,
     waitReady: (timeoutMs) =>

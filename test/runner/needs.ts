@@ -47,8 +47,6 @@ const customChecks: Readonly<Record<string, () => boolean>> = {
   "a real k0s": () => process.env["K0S"] !== undefined,
   /** Enables the test that renews a mirrored system, which is too slow to run by default. */
   CORIUM_VM_MIRRORED: () => process.env["CORIUM_VM_MIRRORED"] !== undefined,
-  /** The build directory of an earlier release, for the test that upgrades from it. */
-  CORIUM_VM_EARLIER_IMAGE: () => process.env["CORIUM_VM_EARLIER_IMAGE"] !== undefined,
   "the stand-in": () => process.env["K0S"] === undefined,
 };
 
