@@ -247,7 +247,7 @@ describe("a refusal leaves no file behind", () => {
 
 test.each([
   ["single", "", "backup.recipients"],
-  ["worker", "join: { tokenFrom: { file: /token } }\n", "a worker cannot install itself encrypted"],
+  ["worker", "join: { tokenFrom: { file: /token } }\n", "give the worker backup.volumes and backup.recipients"],
 ])("says first that an encrypted %s waits for its recovery key", async (role, more, advice) => {
   const file = put("encrypted.yaml", `role: ${role}\n${more}install: { disk: { serial: A }, encrypt: tpm2 }\n`);
   const { text } = await customize(released, `encrypted-${role}.iso`, "--config", file);

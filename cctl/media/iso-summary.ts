@@ -16,7 +16,7 @@ export const waitsForRecoveryKey = ({ install, backup }: Document): boolean =>
 export function formatRecoveryKeyWarning({ role }: Document): string {
   const unattended =
     role === "worker"
-      ? "a worker cannot install itself encrypted without that, but `cctl cluster apply` sends the keys for you"
+      ? "to install unattended, use `cctl cluster apply`, or give the worker backup.volumes and backup.recipients"
       : "to install unattended, enable backups and add the key that `cctl backup key` prints to backup.recipients";
   return `warning: install.encrypt needs a recovery key, so a machine that boots this ISO does not install until it gets one\n  hint: claim each machine and run \`cctl luks recovery-system NODE\`; ${unattended}`;
 }
