@@ -1,8 +1,10 @@
 /** Tests the compiled `corium serve` as systemd runs it: its environment, signals and exit codes. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { connect as connectTcp } from "node:net";
 import { join } from "node:path";
+import { connect as connectTls } from "node:tls";
 
 import { nodePaths } from "../lib/core/paths.ts";
 import { formatTemporaryFileName } from "../lib/core/temporary.ts";
@@ -46,14 +48,18 @@ describe("the environment", () => {
 });
 
 describe("its lifecycle", () => {
-  test("exits with 0 immediately on SIGTERM, even with open connections", async () => {
+  test("exits with 0 on SIGTERM without waiting for its clients", async () => {
     const daemon = await start();
     const idle = connectTcp(daemon.port, "127.0.0.1");
     idle.on("error", () => {});
     await new Promise((resolve) => idle.once("connect", resolve));
-    const started = performance.now();
+    // This connection never times out, so a daemon that waited for its clients would never exit.
+    const busy = connectTls({ host: "127.0.0.1", port: daemon.port, rejectUnauthorized: false });
+    const requests = setInterval(() => busy.write("GET /v1/health HTTP/1.1\r\nhost: node\r\n\r\n"), 200);
+    busy.on("error", () => {}).on("close", () => clearInterval(requests));
+    await once(busy, "data");
+    await once(busy, "data");
     expect(await stop(daemon)).toBe(0);
-    expect(performance.now() - started).toBeLessThan(3_000);
   });
 
   test("keeps its claim code and fingerprint after a kill and restart", async () => {

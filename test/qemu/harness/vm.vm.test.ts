@@ -83,13 +83,10 @@ test("a console wait fails with the last lines on timeout, and immediately on a 
     await expect(vm.console.expect(/never printed/, 500)).rejects.toThrow(
       /timed out after 0\.5 s[\s\S]*mini guest ready/,
     );
-    const started = performance.now();
     const waiting = vm.console.expect(/never printed/, 60_000);
     await vm.shell.waitReady(20_000);
     void vm.shell.run("echo c >/proc/sysrq-trigger", 30_000).catch(() => undefined);
-    await expect(waiting).rejects.toThrow("Kernel panic");
-    await waiting.catch(() => undefined);
-    expect(performance.now() - started).toBeLessThan(40_000);
+    await expect(waiting).rejects.toThrow('saw "Kernel panic');
     await vm.waitExit(20_000);
   });
 }, 120_000);
