@@ -63,8 +63,7 @@ describe("docs/examples", () => {
     for (const block of ["cluster", "network", "join", "node", "addons", "manifests", "ha", "upgrades", "backup"]) {
       expect(used).toContain(block);
     }
-    for (const block of ["raid", "luks", "disks", "wireguard", "api", "k0s", "install"])
-      expect(used).toContain(block);
+    for (const block of ["raid", "luks", "disks", "wireguard", "api", "k0s", "install"]) expect(used).toContain(block);
     const roles = new Set(examples.map(({ parsed }) => parsed.document?.role));
     expect(roles).toEqual(new Set(["single", "controller", "controller+worker", "worker", undefined]));
   });
@@ -73,10 +72,7 @@ describe("docs/examples", () => {
     const { status, out } = await run(validateCommand, ["--output", "json", join(examplesDirectory, name)]);
     const [report] = JSON.parse(out) as [{ valid: boolean; problems: { code: string }[] }];
     // The reader supplies this example's chart.
-    const expected =
-      name === "25-private-charts.yaml"
-        ? [{ code: "missing-file", path: "addons[0].chart" }]
-        : [];
+    const expected = name === "25-private-charts.yaml" ? [{ code: "missing-file", path: "addons[0].chart" }] : [];
     expect(report).toMatchObject({ valid: true, problems: expected });
     expect(status).toBe(0);
   });

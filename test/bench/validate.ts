@@ -69,10 +69,7 @@ export const validateBenchmark: Benchmark = {
         "cctl validate": [corium, "cctl", "validate", document],
       });
       const ratio = times.validate.wallMs / times.version.wallMs;
-      return [
-        ...formatProgramTimes(times),
-        `validate takes ${ratio.toFixed(2)} times as long as version`,
-      ];
+      return [...formatProgramTimes(times), `validate takes ${ratio.toFixed(2)} times as long as version`];
     } finally {
       rmSync(directory, { recursive: true, force: true });
     }

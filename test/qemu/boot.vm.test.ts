@@ -140,7 +140,10 @@ describe("booting from the network", () => {
           await vm.console.expect(LIVE_CONSOLE, BOOT_MS);
           await vm.shell.waitReady(BOOT_MS);
           expect(await readBootJson(vm)).toMatchObject({ mode: "live", fetchedFrom: `${server.url}/root.squashfs` });
-          await vm.shell.must("cd /run/corium/medium/corium && sha256sum -c /usr/share/corium/boot/SHA256SUMS", BOOT_MS);
+          await vm.shell.must(
+            "cd /run/corium/medium/corium && sha256sum -c /usr/share/corium/boot/SHA256SUMS",
+            BOOT_MS,
+          );
         });
       } finally {
         server.stop();

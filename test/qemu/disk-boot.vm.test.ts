@@ -116,7 +116,10 @@ describe("the installed disk", () => {
         await waitForConsole(vm, "A");
         await vm.shell.waitReady(BOOT_MS);
         expect(await readBootJson(vm)).toMatchObject({ mode: "disk", slot: "A" });
-        expect(JSON.parse(await vm.shell.must("corium bootstate show", BOOT_MS))).toMatchObject({ good: "A", tried: "B" });
+        expect(JSON.parse(await vm.shell.must("corium bootstate show", BOOT_MS))).toMatchObject({
+          good: "A",
+          tried: "B",
+        });
       });
     },
     3 * BOOT_MS,

@@ -161,7 +161,10 @@ describe("a disk image whose seed has a static address", () => {
       apiPort = await findFreePort();
       await powerOn({});
       // The node accepts no document while it applies the seed's addresses.
-      await vm.shell.must(`until grep -Eqs '"idle"|"waiting"' /run/corium/bootstrap.json; do sleep 3; done`, TIMEOUT_MS);
+      await vm.shell.must(
+        `until grep -Eqs '"idle"|"waiting"' /run/corium/bootstrap.json; do sleep 3; done`,
+        TIMEOUT_MS,
+      );
       await claim(name, userData);
       await expectInService();
     },

@@ -40,11 +40,14 @@ const readPreservedState = ({ shell }: Vm): Promise<string> =>
   until(
     "the cluster",
     async () => {
-      const found = await shell.run(`set -e
+      const found = await shell.run(
+        `set -e
         k0s kubectl get namespace kube-system -o 'jsonpath={.metadata.uid}'; echo
         k0s kubectl get configmap kept -n default -o 'jsonpath={.metadata.uid}'; echo
         cat /etc/machine-id; sha256sum /srv/kept /var/lib/k0s/kept
-        sed 's/.*corium.part.data=[^ ]* //' /proc/cmdline`, BOOT_MS);
+        sed 's/.*corium.part.data=[^ ]* //' /proc/cmdline`,
+        BOOT_MS,
+      );
       return found.exitCode === 0 && found.stdout;
     },
     { limitMs: BOOT_MS, everyMs: 5000 },
@@ -77,9 +80,12 @@ test(
           await markClockSynchronized(vm.shell);
           const node = await operator.waitInService("node1", BOOT_MS);
           expect(node.os.booted.digest).toBe(readTestImageMetadata(earlier ?? image).rootHash);
-          await vm.shell.must(`set -e
+          await vm.shell.must(
+            `set -e
           echo '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"kept","namespace":"default"}}' | k0s kubectl apply -f -
-          head -c 1M /dev/urandom >/srv/kept; head -c 1M /dev/urandom >/var/lib/k0s/kept`, BOOT_MS);
+          head -c 1M /dev/urandom >/srv/kept; head -c 1M /dev/urandom >/var/lib/k0s/kept`,
+            BOOT_MS,
+          );
           const found = await readPreservedState(vm);
           await vm.shell.must("sync");
           await vm.kill();

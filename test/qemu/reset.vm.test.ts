@@ -102,22 +102,32 @@ describe("a node in service", () => {
     expect(before.array).toMatch(/^[0-9a-f:]{35}$/);
   }, 2_000_000);
 
-  test("shows what a reset would erase, and refuses one without --destroy-cluster or with the wrong name", async () => {
-    const { shell } = machine();
-    const snapshotState = async (): Promise<unknown> => [
-      await listManagedFileStats(shell),
-      await readUnitRunState(shell, K0S_UNIT),
-    ];
-    const untouched = await snapshotState();
-    const plan = await operator.must(["reset", "first", "--destroy-cluster", "--dry-run"], BOOT_MS);
-    expect(plan).toMatch(/erased:\n +- the configuration of node node1 in cluster demo/);
-    expect(plan).toMatch(/kept:\n[^:]*\n +- array data on /);
-    const alone = await operator.cctl(["reset", "first", "--yes", "--confirm", "node1"], BOOT_MS);
-    expect([alone.exitCode, alone.stderr]).toEqual([1, expect.stringContaining("this is the only controller")]);
-    const other = await operator.cctl(["reset", "first", "--destroy-cluster", "--yes", "--confirm", "node2"], BOOT_MS);
-    expect([other.exitCode, other.stderr]).toEqual([1, expect.stringContaining("does not match the host name node1")]);
-    expect(await snapshotState()).toEqual(untouched);
-  }, SERVICE_MS);
+  test(
+    "shows what a reset would erase, and refuses one without --destroy-cluster or with the wrong name",
+    async () => {
+      const { shell } = machine();
+      const snapshotState = async (): Promise<unknown> => [
+        await listManagedFileStats(shell),
+        await readUnitRunState(shell, K0S_UNIT),
+      ];
+      const untouched = await snapshotState();
+      const plan = await operator.must(["reset", "first", "--destroy-cluster", "--dry-run"], BOOT_MS);
+      expect(plan).toMatch(/erased:\n +- the configuration of node node1 in cluster demo/);
+      expect(plan).toMatch(/kept:\n[^:]*\n +- array data on /);
+      const alone = await operator.cctl(["reset", "first", "--yes", "--confirm", "node1"], BOOT_MS);
+      expect([alone.exitCode, alone.stderr]).toEqual([1, expect.stringContaining("this is the only controller")]);
+      const other = await operator.cctl(
+        ["reset", "first", "--destroy-cluster", "--yes", "--confirm", "node2"],
+        BOOT_MS,
+      );
+      expect([other.exitCode, other.stderr]).toEqual([
+        1,
+        expect.stringContaining("does not match the host name node1"),
+      ]);
+      expect(await snapshotState()).toEqual(untouched);
+    },
+    SERVICE_MS,
+  );
 });
 
 describe("reset with its data disks kept", () => {
