@@ -30,6 +30,6 @@ test("removes what an interrupted build has left behind", () => {
   const cache = mkdtempSync(join(top, "cache-"));
   runOtherBuild(cache, "process.exit()");
   expect(readdirSync(cache)).toHaveLength(1);
-  runCachedStage(cache, "image", KEY, (target) => void mkdirSync(target));
+  runCachedStage(cache, "image", KEY, (target) => mkdirSync(target));
   expect(readdirSync(cache)).toEqual([`image-${KEY}`]);
 });
