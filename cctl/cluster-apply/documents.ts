@@ -117,6 +117,7 @@ export function toMachineRecord(one: RenderedMachine): MachineRecord {
     ...(meshAddress && { meshAddress }),
     ...(meshPublicKey && { meshPublicKey }),
     isDocumentSent: one.status.setup?.isLive !== true || isBeingSetUp(one),
+    hasJoin: one.document.join !== undefined,
     wasInService: one.status.bootstrapped,
   };
 }

@@ -49,8 +49,8 @@ async function writeMachineDocuments(
   // An address in the file is newer than the place where the machine was last found.
   const addressed = new Set(cluster.value.machines.flatMap(({ name, address }) => (address === undefined ? [] : name)));
   const facts = Object.entries(record.value.get().machines).map(
-    ([name, { host, meshAddress, meshPublicKey }]) =>
-      [name, { meshAddress, meshPublicKey, host: addressed.has(name) ? undefined : host }] as const,
+    ([name, { host, meshAddress, meshPublicKey, hasJoin }]) =>
+      [name, { meshAddress, meshPublicKey, hasJoin, host: addressed.has(name) ? undefined : host }] as const,
   );
   const hubAddresses = assignHubAddresses(cluster.value, listStoredHubAddresses(cluster.value, record.value.get()));
   if (!hubAddresses.ok) return hubAddresses;

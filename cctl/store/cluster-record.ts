@@ -29,6 +29,8 @@ export interface MachineRecord {
   /** Where the machine was last found on its own network, without a port. */
   readonly host?: string;
   readonly isDocumentSent?: boolean;
+  /** True if the machine's document has a `join` block. */
+  readonly hasJoin?: boolean;
   /** Once this is true, boot media alone cannot put another machine in this one's place. */
   readonly wasInService?: boolean;
   readonly trust?: FirstTrust & { readonly fingerprint: string };
@@ -85,6 +87,7 @@ const recordSchema = z.looseObject({
       hubPublicKey: optionalText,
       host: optionalText,
       isDocumentSent: z.boolean().optional(),
+      hasJoin: z.boolean().optional(),
       wasInService: z.boolean().optional(),
       trust: z
         .union([

@@ -26,6 +26,8 @@ export interface MachineFacts {
   /** An IP address without a prefix length. */
   readonly meshAddress?: string | undefined;
   readonly meshPublicKey?: string | undefined;
+  /** True if the machine is known to join. The founder's replacement does, although it has the founder's name. */
+  readonly hasJoin?: boolean | undefined;
   /** The unredacted document that the node has already. One without a role is ignored. */
   readonly currentDocument?: string | undefined;
 }
@@ -93,7 +95,8 @@ export function renderMachineDocuments(
     const others = peers.filter(({ name }) => name !== machine.name);
     const meshAddress = addresses.value.get(machine.name);
     const document = completeDocument(machine, {
-      isFounder: machine.name === founder && isControllerMachine(machine),
+      isFounder:
+        machine.name === founder && isControllerMachine(machine) && facts.machines.get(founder)?.hasJoin !== true,
       current: current.get(machine.name),
       unicastPeers: unicastPeers.value,
       memberAddresses,
