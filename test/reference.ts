@@ -165,7 +165,7 @@ function cctlPage(): string {
   const sections = cctlCommands
     .map((command) => {
       const alias = (command.aliases ?? []).map((name) => `\n\nThe earlier name \`${name}\` also works.`).join("");
-      return `## ${command.words.join(" ")}\n\n\`\`\`text\n${formatCommandHelp(command, [])}\`\`\`${alias}`;
+      return `## ${command.words.join(" ")}\n\n\`\`\`text\n${formatCommandHelp(command, [], { isBrief: true })}\`\`\`${alias}`;
     })
     .toSorted();
   const offline = offlineCommandUsages.map(({ words, operands, summary }) => [
@@ -174,7 +174,7 @@ function cctlPage(): string {
   ]);
   return `# cctl reference
 
-This page has the help of every command. ${GENERATED_NOTICE}
+This page has the help of every command. All commands also accept the flags in this overview. ${GENERATED_NOTICE}
 
 \`\`\`text
 ${formatHelpOverview(all)}\`\`\`

@@ -58,16 +58,20 @@ export function formatCommandList(commands: readonly CommandUsage[]): string {
   return paragraphs("usage: cctl COMMAND", ...parts, flagLines(globalFlagSpecs));
 }
 
-/** Formats the help of one command, including its subcommands. */
-export function formatCommandHelp(command: CommandUsage, subcommands: readonly CommandUsage[]): string {
+/** Formats the help of one command, including its subcommands. `isBrief` omits what the overview explains. */
+export function formatCommandHelp(
+  command: CommandUsage,
+  subcommands: readonly CommandUsage[],
+  { isBrief = false }: { readonly isBrief?: boolean } = {},
+): string {
   const { operands, summary, flags, example } = command;
   const more = flags.length === 0 ? "" : " [FLAG…]";
   return paragraphs(
     `usage: cctl ${usageOf(command) + more}`,
     summary,
-    flagLines([...flags, ...globalFlagSpecs]),
+    flagLines(isBrief ? flags : [...flags, ...globalFlagSpecs]),
     subcommands.length === 0 ? "" : `Subcommands:\n${commandLines(subcommands)}`,
-    operands.includes("ADDR") ? ADDR_EXPLANATION : "",
+    operands.includes("ADDR") && !isBrief ? ADDR_EXPLANATION : "",
     example === undefined ? "" : `Example:\n  ${example}`,
   );
 }
