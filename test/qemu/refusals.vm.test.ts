@@ -4,7 +4,7 @@
  * never touched unless the document names them. One VM goes from the live system to its second boot. QEMU's write
  * counters and the disks' bytes are the proof, and each refusal is identified by its own message.
  */
-import { afterAll, describe, expect, test } from "bun:test";
+import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -53,6 +53,7 @@ const dataMiB = 256;
 /** Each document makes the node inspect all of its two dozen disks three times. */
 const LIMIT_MS = 900_000;
 const POLLING = { limitMs: LIMIT_MS, everyMs: 5000 };
+setDefaultTimeout(4 * LIMIT_MS);
 
 interface FixtureDisk extends VmDiskOptions {
   readonly path: string;
@@ -263,149 +264,137 @@ async function forward(vm: Vm): Promise<void> {
 const memoryMiB = 1536;
 
 describe("a live system", () => {
-  test(
-    "refuses a foreign, an installed, a too small and an ambiguous disk and its own boot media, then installs",
-    async () => {
-      const disks = [system, installed, small, ...twins];
-      const others = [installed, small, ...twins];
-      const live = prepareDirectLiveBoot(image, { document: installOn("{ disk: { serial: system } }") });
-      const media = [{ path: image.iso, as: "usb" as const }];
-      const options = { name: "refusals-live", memoryMiB, disks, forwards: [7443], isRebootExit: true, ...live, media };
-      await withVm(options, async (vm) => {
-        apiPort = vm.port(7443);
-        await operator.enroll(vm, "node1", LIMIT_MS);
-        await expectOnConsole(
-          vm,
-          /error: install\.disk: disk \/dev\/vd\w \(no model, serial system, 6 GiB\) contains data: ext4 "OLD-ROOT" on the whole disk at 0x438/,
-        );
-        expect(await waitForFailure("install", /OLD-ROOT/)).toContain(
-          "hint: use wipe: true to erase all data on this disk, or select a different disk",
-        );
+  test("refuses a foreign, an installed, a too small and an ambiguous disk and its own boot media, then installs", async () => {
+    const disks = [system, installed, small, ...twins];
+    const others = [installed, small, ...twins];
+    const live = prepareDirectLiveBoot(image, { document: installOn("{ disk: { serial: system } }") });
+    const media = [{ path: image.iso, as: "usb" as const }];
+    const options = { name: "refusals-live", memoryMiB, disks, forwards: [7443], isRebootExit: true, ...live, media };
+    await withVm(options, async (vm) => {
+      apiPort = vm.port(7443);
+      await operator.enroll(vm, "node1", LIMIT_MS);
+      await expectOnConsole(
+        vm,
+        /error: install\.disk: disk \/dev\/vd\w \(no model, serial system, 6 GiB\) contains data: ext4 "OLD-ROOT" on the whole disk at 0x438/,
+      );
+      expect(await waitForFailure("install", /OLD-ROOT/)).toContain(
+        "hint: use wipe: true to erase all data on this disk, or select a different disk",
+      );
 
-        await apply(installOn("{ disk: { serial: small } }"));
-        const tooSmall = await waitForFailure("install", /serial small, 64 MiB\): the disk is too small/);
-        const [, needed = "0"] = /it has 67108864 bytes, but at least (\d+) are required/.exec(tooSmall) ?? [];
-        expect(Number(needed)).toBeGreaterThan(4096 * MIB);
+      await apply(installOn("{ disk: { serial: small } }"));
+      const tooSmall = await waitForFailure("install", /serial small, 64 MiB\): the disk is too small/);
+      const [, needed = "0"] = /it has 67108864 bytes, but at least (\d+) are required/.exec(tooSmall) ?? [];
+      expect(Number(needed)).toBeGreaterThan(4096 * MIB);
 
-        await apply(installOn("{ disk: { serial: installed }, wipe: true }"));
-        expect(
-          await waitForFailure("install", /contains a Corium installation, which wipe alone does not erase/),
-        ).toContain("serial installed");
+      await apply(installOn("{ disk: { serial: installed }, wipe: true }"));
+      expect(
+        await waitForFailure("install", /contains a Corium installation, which wipe alone does not erase/),
+      ).toContain("serial installed");
 
-        await apply(installOn("{ disk: { bus: usb }, wipe: true }"));
-        expect(await waitForFailure("install", /no disk matches \{bus: usb\}/)).toMatch(
-          /\/dev\/sd\w \(.*the boot media of this system/,
-        );
+      await apply(installOn("{ disk: { bus: usb }, wipe: true }"));
+      expect(await waitForFailure("install", /no disk matches \{bus: usb\}/)).toMatch(
+        /\/dev\/sd\w \(.*the boot media of this system/,
+      );
 
-        await apply(installOn("{ disk: { serial: twin }, wipe: true }"));
-        const twin = await waitForFailure("install", /no disk matches \{serial: twin\}/);
-        expectBothTwins(twin);
+      await apply(installOn("{ disk: { serial: twin }, wipe: true }"));
+      const twin = await waitForFailure("install", /no disk matches \{serial: twin\}/);
+      expectBothTwins(twin);
 
-        await apply(goodInstall + storage(false) + forbidden);
-        await waitForFailure("install", /disks\[3\]\.device: disk \/dev\/vd\w \(.*\) is already used by install\.disk/);
+      await apply(goodInstall + storage(false) + forbidden);
+      await waitForFailure("install", /disks\[3\]\.device: disk \/dev\/vd\w \(.*\) is already used by install\.disk/);
 
-        expect(await listWrittenDisks(vm, disks, disks)).toEqual([]);
-        await vm.pause();
-        await expectUnchanged(disks);
-        await vm.resume();
+      expect(await listWrittenDisks(vm, disks, disks)).toEqual([]);
+      await vm.pause();
+      await expectUnchanged(disks);
+      await vm.resume();
 
-        await apply(goodInstall + storage(false) + ambiguous);
-        await vm.waitExit(LIMIT_MS);
-      });
-      await expectUnchanged(others);
-    },
-    4 * LIMIT_MS,
-  );
+      await apply(goodInstall + storage(false) + ambiguous);
+      await vm.waitExit(LIMIT_MS);
+    });
+    await expectUnchanged(others);
+  });
 });
 
 describe("a first boot from disk", () => {
-  test(
-    "reports all foreign disks at once, wipes them with consent, and refuses a mounted one",
-    async () => {
-      await withVm({ name: "refusals-disk", memoryMiB, disks: node }, async (vm) => {
-        await forward(vm);
-        // All problems with the document are reported together. A model appears only if the bus provides one.
-        const expectedMessages = [
-          /raid\[0\]\.devices\[0\]: disk \/dev\/sd\w \(QEMU HARDDISK, serial old-ext4, 256 MiB\) contains data: ext4 "PHOTOS" on the whole disk at 0x438/,
-          /raid\[0\]\.devices\[1\]: disk \/dev\/nvme0n1 \(QEMU NVMe Ctrl, serial foreign-a, 256 MiB\) contains data: linux_raid_member "otherhost:theirs" on the whole disk at 0x1000; it is a member of array theirs, together with \/dev\/vd\w \(no model, serial foreign-b, 256 MiB\)/,
-          /disks\[0\]\.device: disk \/dev\/vd\w \(no model, serial gpt-ext4, 256 MiB\) contains data: .*gpt on the whole disk at .*ext4 .*on partition 1/,
-          /disks\[2\]\.device: no disk matches \{serial: twin\}/,
-          /disks\[3\]\.device: no disk matches \/dev\/disk\/by-id\/virtio-system/,
-          /\(no model, serial system, 6 GiB\).*: the disk of the running system/,
-        ];
-        // The data disks were absent when the installation's document was confirmed, so the node stops at them.
-        await waitForFailure("bootstrap", /PHOTOS/);
-        await apply(head + storage(false) + forbidden);
-        const reason = await waitForFailure("bootstrap", /disks\[3\]\.device/);
-        for (const pattern of expectedMessages) await expectOnConsole(vm, pattern);
-        for (const pattern of expectedMessages) expect(reason).toMatch(pattern);
-        expectBothTwins(reason);
-        expect(await operator.must(["operations", "node1"])).toContain("serial foreign-b");
+  test("reports all foreign disks at once, wipes them with consent, and refuses a mounted one", async () => {
+    await withVm({ name: "refusals-disk", memoryMiB, disks: node }, async (vm) => {
+      await forward(vm);
+      // All problems with the document are reported together. A model appears only if the bus provides one.
+      const expectedMessages = [
+        /raid\[0\]\.devices\[0\]: disk \/dev\/sd\w \(QEMU HARDDISK, serial old-ext4, 256 MiB\) contains data: ext4 "PHOTOS" on the whole disk at 0x438/,
+        /raid\[0\]\.devices\[1\]: disk \/dev\/nvme0n1 \(QEMU NVMe Ctrl, serial foreign-a, 256 MiB\) contains data: linux_raid_member "otherhost:theirs" on the whole disk at 0x1000; it is a member of array theirs, together with \/dev\/vd\w \(no model, serial foreign-b, 256 MiB\)/,
+        /disks\[0\]\.device: disk \/dev\/vd\w \(no model, serial gpt-ext4, 256 MiB\) contains data: .*gpt on the whole disk at .*ext4 .*on partition 1/,
+        /disks\[2\]\.device: no disk matches \{serial: twin\}/,
+        /disks\[3\]\.device: no disk matches \/dev\/disk\/by-id\/virtio-system/,
+        /\(no model, serial system, 6 GiB\).*: the disk of the running system/,
+      ];
+      // The data disks were absent when the installation's document was confirmed, so the node stops at them.
+      await waitForFailure("bootstrap", /PHOTOS/);
+      await apply(head + storage(false) + forbidden);
+      const reason = await waitForFailure("bootstrap", /disks\[3\]\.device/);
+      for (const pattern of expectedMessages) await expectOnConsole(vm, pattern);
+      for (const pattern of expectedMessages) expect(reason).toMatch(pattern);
+      expectBothTwins(reason);
+      expect(await operator.must(["operations", "node1"])).toContain("serial foreign-b");
 
-        expect(await listWrittenDisks(vm, node, [...refused, ...untouched])).toEqual([]);
-        await vm.pause();
-        await expectUnchanged([...refused, ...untouched]);
-        await vm.resume();
+      expect(await listWrittenDisks(vm, node, [...refused, ...untouched])).toEqual([]);
+      await vm.pause();
+      await expectUnchanged([...refused, ...untouched]);
+      await vm.resume();
 
-        await apply(head + everyKind);
-        const signatureReason = await waitForFailure("bootstrap", /serial k-hibernated, 64 MiB\) contains data/);
-        for (const { serial, type } of kinds)
-          expect(signatureReason).toMatch(
-            new RegExp(`serial ${serial}, 64 MiB\\) contains data: ([^\\n]*, )?${type} .*on the whole disk`),
-          );
-        expect(await listWrittenDisks(vm, node, [...refused, ...untouched, ...kinds])).toEqual([]);
+      await apply(head + everyKind);
+      const signatureReason = await waitForFailure("bootstrap", /serial k-hibernated, 64 MiB\) contains data/);
+      for (const { serial, type } of kinds)
+        expect(signatureReason).toMatch(
+          new RegExp(`serial ${serial}, 64 MiB\\) contains data: ([^\\n]*, )?${type} .*on the whole disk`),
+        );
+      expect(await listWrittenDisks(vm, node, [...refused, ...untouched, ...kinds])).toEqual([]);
 
-        await vm.shell.waitReady(LIMIT_MS);
-        await markClockSynchronized(vm.shell);
-        await vm.shell.must("mkdir /run/old && mount /dev/disk/by-id/virtio-gpt-ext4-part1 /run/old");
-        await apply(head + storage(true));
-        const mounted = await waitForFailure("bootstrap", /in use/);
-        expect(mounted).toMatch(/serial gpt-ext4, 256 MiB\) is in use by a mount at \/run\/old/);
-        expect(mounted).not.toContain("contains data");
-        await expectOnConsole(vm, /serial gpt-ext4, 256 MiB\) is in use by a mount at \/run\/old/);
-        expect(await listWrittenDisks(vm, node, [oldExt4, foreignA, blank, ...twins, ...untouched])).toEqual([]);
+      await vm.shell.waitReady(LIMIT_MS);
+      await markClockSynchronized(vm.shell);
+      await vm.shell.must("mkdir /run/old && mount /dev/disk/by-id/virtio-gpt-ext4-part1 /run/old");
+      await apply(head + storage(true));
+      const mounted = await waitForFailure("bootstrap", /in use/);
+      expect(mounted).toMatch(/serial gpt-ext4, 256 MiB\) is in use by a mount at \/run\/old/);
+      expect(mounted).not.toContain("contains data");
+      await expectOnConsole(vm, /serial gpt-ext4, 256 MiB\) is in use by a mount at \/run\/old/);
+      expect(await listWrittenDisks(vm, node, [oldExt4, foreignA, blank, ...twins, ...untouched])).toEqual([]);
 
-        await vm.shell.must("umount /run/old");
-        await operator.must(["retry", "node1", "--yes"], LIMIT_MS);
-        await waitForFailure("bootstrap", /disks\[0\]\.device: \S+ would be erased, but the confirmed plan refused it/);
-        expect(await listWrittenDisks(vm, node, [oldExt4, foreignA, blank])).toEqual([]);
+      await vm.shell.must("umount /run/old");
+      await operator.must(["retry", "node1", "--yes"], LIMIT_MS);
+      await waitForFailure("bootstrap", /disks\[0\]\.device: \S+ would be erased, but the confirmed plan refused it/);
+      expect(await listWrittenDisks(vm, node, [oldExt4, foreignA, blank])).toEqual([]);
 
-        await apply(head + storage(true));
-        await operator.waitInService("node1", LIMIT_MS);
-        expect(await waitForArrays()).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
-        expect(
-          await vm.shell.must("for at in /var/lib/k0s /srv/photos /srv/scratch; do findmnt -no FSTYPE $at; done"),
-        ).toBe("ext4\next4\next4");
-        // This shows that the write counters work: the disks that the document names were written to.
-        expect(await listWrittenDisks(vm, node, [oldExt4, foreignA, partitioned, blank])).toHaveLength(4);
-        expect(await listWrittenDisks(vm, node, [...twins, ...untouched, ...kinds])).toEqual([]);
-        await vm.powerdown();
-        await vm.waitExit(LIMIT_MS);
-      });
-      await expectUnchanged([...twins, ...untouched, ...kinds]);
-    },
-    4 * LIMIT_MS,
-  );
+      await apply(head + storage(true));
+      await operator.waitInService("node1", LIMIT_MS);
+      expect(await waitForArrays()).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
+      expect(
+        await vm.shell.must("for at in /var/lib/k0s /srv/photos /srv/scratch; do findmnt -no FSTYPE $at; done"),
+      ).toBe("ext4\next4\next4");
+      // This shows that the write counters work: the disks that the document names were written to.
+      expect(await listWrittenDisks(vm, node, [oldExt4, foreignA, partitioned, blank])).toHaveLength(4);
+      expect(await listWrittenDisks(vm, node, [...twins, ...untouched, ...kinds])).toEqual([]);
+      await vm.powerdown();
+      await vm.waitExit(LIMIT_MS);
+    });
+    await expectUnchanged([...twins, ...untouched, ...kinds]);
+  });
 
-  test(
-    "is followed by a second boot that assembles its own array and no other",
-    async () => {
-      await withVm({ name: "refusals-again", memoryMiB, disks: node }, async (vm) => {
-        await forward(vm);
-        await operator.waitInService("node1", LIMIT_MS);
-        expect(await waitForArrays()).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
-        await vm.shell.waitReady(LIMIT_MS);
-        expect(await vm.shell.must("grep -c ^md /proc/mdstat")).toBe("1");
-        expect(vm.console.text()).not.toContain("File exists");
-        // The foreign array is complete and still left alone: the kernel sees both of its members.
-        const strangers = "mdadm --examine /dev/disk/by-id/virtio-stranger-* | grep -c otherhost:strangers";
-        expect(await vm.shell.must(strangers)).toBe("2");
-        expect(await listWrittenDisks(vm, node, [...twins, ...untouched, ...kinds])).toEqual([]);
-        await vm.powerdown();
-        await vm.waitExit(LIMIT_MS);
-      });
-      await expectUnchanged([...twins, ...untouched, ...kinds]);
-    },
-    4 * LIMIT_MS,
-  );
+  test("is followed by a second boot that assembles its own array and no other", async () => {
+    await withVm({ name: "refusals-again", memoryMiB, disks: node }, async (vm) => {
+      await forward(vm);
+      await operator.waitInService("node1", LIMIT_MS);
+      expect(await waitForArrays()).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
+      await vm.shell.waitReady(LIMIT_MS);
+      expect(await vm.shell.must("grep -c ^md /proc/mdstat")).toBe("1");
+      expect(vm.console.text()).not.toContain("File exists");
+      // The foreign array is complete and still left alone: the kernel sees both of its members.
+      const strangers = "mdadm --examine /dev/disk/by-id/virtio-stranger-* | grep -c otherhost:strangers";
+      expect(await vm.shell.must(strangers)).toBe("2");
+      expect(await listWrittenDisks(vm, node, [...twins, ...untouched, ...kinds])).toEqual([]);
+      await vm.powerdown();
+      await vm.waitExit(LIMIT_MS);
+    });
+    await expectUnchanged([...twins, ...untouched, ...kinds]);
+  });
 });
