@@ -256,6 +256,6 @@ export const planFindingsToError = (
       details: findings
         .filter((finding) => finding.severity === "error")
         .flatMap((finding) => formatFinding(finding).split("\n")),
-      hint: "correct the document or the machine, then run 'cctl retry'",
+      hint: "correct the document or the machine, then run 'cctl apply', or 'cctl retry' if no disk was refused",
     },
   );
