@@ -26,7 +26,7 @@ export interface MachineFacts {
   /** An IP address without a prefix length. */
   readonly meshAddress?: string | undefined;
   readonly meshPublicKey?: string | undefined;
-  /** True if the machine is known to join. The founder's replacement does, although it has the founder's name. */
+  /** True if its last document had a `join` block. It then joins, even if it has taken over the founder's name. */
   readonly hasJoin?: boolean | undefined;
   /** The unredacted document that the node has already. One without a role is ignored. */
   readonly currentDocument?: string | undefined;

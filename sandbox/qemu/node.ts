@@ -61,7 +61,7 @@ export interface TestCctlUser {
  * While all services are starting, a report can arrive too late. The status then omits that report, and its health
  * check says "could not be read".
  */
-const areAllChecksRead = ({ health }: NodeAnswer): boolean =>
+export const areAllChecksRead = ({ health }: NodeAnswer): boolean =>
   health.checks.every(({ message }) => message !== "could not be read");
 
 /**

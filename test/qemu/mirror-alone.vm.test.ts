@@ -20,7 +20,7 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 const BOOT_MS = 500_000;
 
 describe("the first boot of a mirrored system", () => {
-  // The replacement below boots with BIOS and without the second disk.
+  // The disk replacement test below covers the fourth combination: BIOS without the second disk.
   for (const [firmware, gone] of [
     ["bios", "first"],
     ["ovmf", "second"],

@@ -14,7 +14,7 @@ import { STATUS_CACHE_MAX_AGE_MS } from "../../supervisor/status/snapshot-cache.
 import { prepareVmClusterMember, type VmClusterMember, type VmClusterLan } from "./harness/cluster.ts";
 import { createTestCa, startTestHttpServer } from "./harness/http.ts";
 import { getTestImage } from "./harness/image.ts";
-import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser, areAllChecksRead } from "../../sandbox/qemu/node.ts";
 import { openSiteRouter } from "./harness/router.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { until } from "../../sandbox/until.ts";
@@ -112,7 +112,7 @@ const readFullStatus = (name: string) =>
     `the full status of ${name}`,
     async () => {
       const node = await operator.status(name);
-      return node?.health.checks.some(({ message }) => message === "could not be read") === true ? undefined : node;
+      return node !== undefined && areAllChecksRead(node) ? node : undefined;
     },
     WAIT,
   );

@@ -43,7 +43,7 @@ done
       [K0S_DROP_IN]:
         "[Service]\nRestartSec=1\nExecStart=\nExecStart=/bin/sh -c 'echo spoilt >/var/lib/k0s/db/state.db; exit 1'\n",
     },
-    // The excluded text comes from another release, in an earlier boot.
+    // The reason must not quote "no way", which the first test's k0s logged in an earlier boot.
     reason: /k0s is crash-looping(?!: no way)/,
   },
 ];
@@ -62,7 +62,7 @@ beforeAll(async () => {
   await node.recordState();
 }, UPGRADE_TIMEOUT_MS);
 
-test("the timer finds a release whose k0s loops: the node rolls back unattended and reports why", async () => {
+test("k0s crash-loops after an automatic upgrade: the node rolls back unattended and reports why", async () => {
   const loop = "[Service]\nRestartSec=1\nExecStart=\nExecStart=/bin/sh -c 'echo Error: no way; exit 1'\n";
   const bundle = await node.build("3.0.0-dev", { files: { [K0S_DROP_IN]: loop } });
   writeSignedReleaseIndex([dirname(bundle.path)], Date.now());

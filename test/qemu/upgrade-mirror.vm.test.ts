@@ -18,7 +18,7 @@ setDefaultTimeout(2 * UPGRADE_TIMEOUT_MS);
 const directory = mkdtempSync(join(tmpdir(), "corium-upgrade-mirror-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-test("a mirrored system takes the next minor version of k0s after a backup, and its second disk boots it alone", async () => {
+test("a mirrored system backs up, upgrades to the next k0s minor version, and boots from its second disk alone", async () => {
   const name = "upgrade-mirror";
   const [first, second] = await createMirroredSystemOverlays(await getTestImage(), directory);
   const data = await createUpgradeDataDisks(directory);
