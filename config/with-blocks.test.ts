@@ -3,11 +3,7 @@ import { parseDocument } from "./load.ts";
 import { examplesNowMs, readExampleDocuments } from "../test/support/examples.ts";
 import { extractClusterWideBlocks, mergeClusterWideBlocks } from "./with-blocks.ts";
 import { withInstallBlock } from "./with-install.ts";
-
-const unwrap = <T>(result: { readonly ok: true; readonly value: T } | { readonly ok: false }): T => {
-  if (!result.ok) throw new Error(JSON.stringify(result));
-  return result.value;
-};
+import { unwrap } from "../test/support/unwrap.ts";
 
 const NODE_DOCUMENT = `# the second controller
 role: controller

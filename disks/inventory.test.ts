@@ -10,6 +10,7 @@ import { describeDiskContent, diskHoldsData } from "./describe.ts";
 import type { ArrayMemberInfo } from "./inventory.ts";
 import { buildDiskInventory, getDiskBus, indexDevicesByKernelName } from "./inventory.ts";
 import { parseLsblk } from "./parse.ts";
+import { unwrap } from "../test/support/unwrap.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -29,11 +30,6 @@ const serials: Readonly<Record<string, string>> = Object.fromEntries(
     (node) => [node.path, (node.serial ?? "").replace("FD-", "")],
   ),
 );
-
-function unwrap<T>(result: { readonly ok: true; readonly value: T } | { readonly ok: false }): T {
-  if (!result.ok) throw new Error("expected a value");
-  return result.value;
-}
 
 /** Reads the inventory from a fake host whose tools replay output captured on a real machine. */
 async function readCapturedInventory(lsblk: string, boot = {}) {

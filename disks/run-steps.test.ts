@@ -1,7 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import type { AppError } from "../lib/core/app-error.ts";
-import { formatError } from "../lib/core/app-error.ts";
-import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import type { StepContext } from "../lib/core/step.ts";
 import { planMountStep } from "../render/mount-plan.ts";
@@ -9,11 +6,8 @@ import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import type { DiskWipeStep } from "./model.ts";
 import { verifyDeviceIdentities, diskStepExecutors } from "./run-steps.ts";
+import { unwrap } from "../test/support/unwrap.ts";
 
-const unwrap = <T>(result: Result<T, AppError>): T => {
-  if (!result.ok) throw new Error(formatError(result.error));
-  return result.value;
-};
 const context = (host: FakeHost): StepContext => ({ host, secrets: new Map(), report: () => {} });
 const executedCommands = (host: FakeHost): string[] =>
   host.calls.filter((call) => call.startsWith("exec ")).map((call) => call.slice(5));

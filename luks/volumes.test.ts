@@ -20,6 +20,7 @@ import {
   createLuksStatusReader,
 } from "./volumes.ts";
 import type { RecordedLuksVolume } from "./model.ts";
+import { unwrap } from "../test/support/unwrap.ts";
 
 const uuid = "11111111-2222-4333-8444-555555555555";
 const vault: RecordedLuksVolume = { name: "vault", uuid, unlock: "tpm2" };
@@ -39,10 +40,6 @@ function createMachine(slots: FakeLuksKeySlot[] = [{ kind: "tpm2", opens: "a:7" 
   return { luks, host };
 }
 
-const unwrap = <T>(result: Result<T, AppError>): T => {
-  if (!result.ok) throw new Error(formatError(result.error));
-  return result.value;
-};
 const errorCodeOf = (result: Result<unknown, AppError>): string => (result.ok ? "ok" : result.error.code);
 const slotsOf = (luks: FakeDataVolume): readonly FakeLuksKeySlot[] => luks.describe()?.slots ?? [];
 const secret = (text: string): Secret => new Secret("key", text);

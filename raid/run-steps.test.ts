@@ -1,7 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { formatError } from "../lib/core/app-error.ts";
-import type { Result } from "../lib/core/result.ts";
-import type { AppError } from "../lib/core/app-error.ts";
 import type { StepBase, StepContext, StepExecutor } from "../lib/core/step.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
@@ -10,6 +7,7 @@ import { raidExecutors } from "./run-steps.ts";
 import type { RaidCreateStep } from "./model.ts";
 import { planRaidAssembleStep, planRaidConfigStep } from "./plan.ts";
 import { raidReplaceExecutors } from "./replace-disk.ts";
+import { unwrap } from "../test/support/unwrap.ts";
 
 const uuid = "00000000:00004000:80000000:00000001";
 
@@ -63,10 +61,6 @@ function machine(): FakeHost & { superblocks: Map<string, string> } {
 }
 
 const context = (host: FakeHost): StepContext => ({ host, secrets: new Map(), report: () => {} });
-const unwrap = <T>(result: Result<T, AppError>): T => {
-  if (!result.ok) throw new Error(formatError(result.error));
-  return result.value;
-};
 const bound = <S extends StepBase>(executor: StepExecutor<S>): Pick<StepExecutor<S>, "check" | "run"> => ({
   check: (...args) => executor.check(...args),
   run: (...args) => executor.run(...args),

@@ -3,9 +3,6 @@ import { join } from "node:path";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import type { WireguardSpec } from "../config/document.ts";
-import type { AppError } from "../lib/core/app-error.ts";
-import { formatError } from "../lib/core/app-error.ts";
-import type { Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import type { StepContext } from "../lib/core/step.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
@@ -17,6 +14,7 @@ import { parseNetworkctl, parseWgDump } from "./parse.ts";
 import { planWireguard } from "./plan.ts";
 import { renderWireguard } from "./render.ts";
 import { testNeeding } from "../test/runner/needs.ts";
+import { unwrap } from "../test/support/unwrap.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -42,11 +40,6 @@ const wg0: WireguardSpec = {
   ],
 };
 const withInlineKey: WireguardSpec = { ...wg0, generateKey: false, privateKey: "x" };
-
-const value = <T>(result: Result<T, AppError>): T => {
-  if (!result.ok) throw new Error(formatError(result.error));
-  return result.value;
-};
 
 function stepsOf(spec: WireguardSpec): [WireguardKeyStep, WireguardInterfaceStep] {
   const [key, up] = planWireguard({ role: "controller", wireguard: [spec] }).steps;
@@ -121,14 +114,14 @@ describe("keys", () => {
     const host = machine();
     const [key] = stepsOf(wg0);
     const executor = wireguardExecutors["wireguard:key"];
-    expect(value(await executor.check(key, context(host)))).toBe("todo");
-    value(await executor.run(key, context(host)));
-    expect(value(await executor.check(key, context(host)))).toBe("done");
+    expect(unwrap(await executor.check(key, context(host)))).toBe("todo");
+    unwrap(await executor.run(key, context(host)));
+    expect(unwrap(await executor.check(key, context(host)))).toBe("done");
     const path = "/etc/systemd/network/corium-keys/wg0.key";
     expect(host.node(path)).toMatchObject({ mode: 0o640, owner: "root:systemd-network" });
     expect(host.node("/etc/systemd/network/corium-keys")).toMatchObject({ mode: 0o750, owner: "root:systemd-network" });
     const first = host.text(path);
-    value(await executor.run(key, context(host)));
+    unwrap(await executor.run(key, context(host)));
     host.boot();
     expect(host.text(path)).toBe(first);
     expect(host.calls.filter((call) => call.startsWith("exec "))).toEqual([]);
@@ -140,18 +133,18 @@ describe("keys", () => {
     const field = "wireguard[wg0].privateKey";
     const documentKey = "dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=";
     const secrets = context(host, { [field]: documentKey });
-    value(await executor.run(stepsOf(withInlineKey)[0], secrets));
+    unwrap(await executor.run(stepsOf(withInlineKey)[0], secrets));
     const [own] = stepsOf(wg0);
-    expect(value(await executor.check(own, secrets))).toBe("todo");
-    value(await executor.run(own, secrets));
+    expect(unwrap(await executor.check(own, secrets))).toBe("todo");
+    unwrap(await executor.run(own, secrets));
     const generated = host.text(privateKey);
     expect(generated).not.toContain(documentKey);
-    expect(value(await executor.check(own, secrets))).toBe("done");
-    value(await executor.run(own, secrets));
+    expect(unwrap(await executor.check(own, secrets))).toBe("done");
+    unwrap(await executor.run(own, secrets));
     expect(host.text(privateKey)).toBe(generated);
     // Switch to the document's key and back once more.
-    value(await executor.run(stepsOf(withInlineKey)[0], secrets));
-    expect(value(await executor.check(own, secrets))).toBe("todo");
+    unwrap(await executor.run(stepsOf(withInlineKey)[0], secrets));
+    expect(unwrap(await executor.check(own, secrets))).toBe("todo");
   });
 
   test("a key from the document replaces another and never appears in steps or calls, and an unresolved one fails the step", async () => {
@@ -160,9 +153,9 @@ describe("keys", () => {
     const executor = wireguardExecutors["wireguard:key"];
     expect(await executor.run(key, context(host))).toMatchObject({ ok: false, error: { code: "secret-missing" } });
     const secrets = { "wireguard[wg0].privateKey": "PRIVATE\n" };
-    value(await executor.run(key, context(host, secrets)));
+    unwrap(await executor.run(key, context(host, secrets)));
     expect(host.text("/etc/systemd/network/corium-keys/wg0.key")).toBe("PRIVATE\n");
-    expect(value(await executor.check(key, context(host, { "wireguard[wg0].privateKey": "OTHER" })))).toBe("todo");
+    expect(unwrap(await executor.check(key, context(host, { "wireguard[wg0].privateKey": "OTHER" })))).toBe("todo");
     expect(JSON.stringify(key)).not.toContain("PRIVATE");
     expect(host.calls.join()).not.toContain("PRIVATE");
   });
@@ -233,12 +226,12 @@ describe("wireguard:interface", () => {
   test("comes up although no endpoint resolves, and a second run writes nothing", async () => {
     const host = machine();
     const [, up] = stepsOf(wg0);
-    expect(value(await executor.check(up, context(host)))).toBe("todo");
-    value(await executor.run(up, context(host)));
-    expect(value(await executor.check(up, context(host)))).toBe("done");
+    expect(unwrap(await executor.check(up, context(host)))).toBe("todo");
+    unwrap(await executor.run(up, context(host)));
+    expect(unwrap(await executor.check(up, context(host)))).toBe("done");
     const writes = (): number => host.calls.filter((call) => call.startsWith("files.write")).length;
     const before = writes();
-    value(await executor.run(up, context(host)));
+    unwrap(await executor.run(up, context(host)));
     expect(writes()).toBe(before);
   });
 
@@ -249,15 +242,15 @@ describe("wireguard:interface", () => {
     ] as const) {
       const host = machine();
       const [keys, up] = stepsOf(wg0);
-      value(await wireguardExecutors["wireguard:key"].run(keys, context(host)));
-      value(await executor.run(up, context(host)));
-      expect(value(await executor.check(up, context(host)))).toBe("done");
+      unwrap(await wireguardExecutors["wireguard:key"].run(keys, context(host)));
+      unwrap(await executor.run(up, context(host)));
+      expect(unwrap(await executor.check(up, context(host)))).toBe("done");
       host.put(path, corrected);
-      expect(value(await executor.check(up, context(host)))).toBe("todo");
+      expect(unwrap(await executor.check(up, context(host)))).toBe("todo");
       const from = host.calls.length;
-      value(await executor.run(up, context(host)));
+      unwrap(await executor.run(up, context(host)));
       expect(host.calls.slice(from)).toContain("exec networkctl delete wg0");
-      expect(value(await executor.check(up, context(host)))).toBe("done");
+      expect(unwrap(await executor.check(up, context(host)))).toBe("done");
       for (const secret of [corrected.trim(), dump.split("\t")[1] ?? "?"])
         expect(host.calls.join()).not.toContain(secret);
     }
@@ -265,13 +258,13 @@ describe("wireguard:interface", () => {
 
   test("reconfigures the interface for changed peers and recreates it for a changed MTU", async () => {
     const host = machine();
-    value(await executor.run(stepsOf(wg0)[1], context(host)));
+    unwrap(await executor.run(stepsOf(wg0)[1], context(host)));
     const from = host.calls.length;
-    value(await executor.run(stepsOf({ ...wg0, peers: [] })[1], context(host)));
+    unwrap(await executor.run(stepsOf({ ...wg0, peers: [] })[1], context(host)));
     expect(host.calls.slice(from)).toContain("exec networkctl reconfigure wg0");
     const [, wide] = stepsOf({ ...wg0, mtu: 1400 });
-    expect(value(await executor.check(wide, context(host)))).toBe("todo");
-    value(await executor.run(wide, context(host)));
+    expect(unwrap(await executor.check(wide, context(host)))).toBe("todo");
+    unwrap(await executor.run(wide, context(host)));
     expect(host.calls).toContain("exec networkctl delete wg0");
   });
 
@@ -333,8 +326,8 @@ describe("status", () => {
   test("readOverlayReports reports handshakes when up, and the public key even when down", async () => {
     const host = machine();
     const [key, up] = stepsOf(wg0);
-    value(await wireguardExecutors["wireguard:key"].run(key, context(host)));
-    value(await wireguardExecutors["wireguard:interface"].run(up, context(host)));
+    unwrap(await wireguardExecutors["wireguard:key"].run(key, context(host)));
+    unwrap(await wireguardExecutors["wireguard:interface"].run(up, context(host)));
     const [report] = await readOverlayReports(host, [wg0]);
     expect(report).toMatchObject({ name: "wg0", up: true, peers: [{ lastHandshake: "2026-11-30T00:11:18.000Z" }] });
     expect(report?.peers[0]).toMatchObject({ receivedBytes: 124, sentBytes: 180 });

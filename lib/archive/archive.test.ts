@@ -2,8 +2,6 @@ import { describe, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { Decrypter, Encrypter } from "age-encryption";
-import type { AppError } from "../core/app-error.ts";
-import type { Result } from "../core/result.ts";
 import { Secret } from "../core/secret.ts";
 import {
   packK0sArchive,
@@ -28,13 +26,9 @@ import type { RestoreTargetRelease } from "./compatibility.ts";
 import { collectStream, rechunkStream, streamFromChunks } from "./stream.ts";
 import { type InMemoryTarFile, packTar } from "./tar.ts";
 import { testNeeding } from "../../test/runner/needs.ts";
+import { unwrap } from "../../test/support/unwrap.ts";
 
 const [ann, bob, eve] = [await generateBackupKeyPair(), await generateBackupKeyPair(), await generateBackupKeyPair()];
-
-function unwrap<T>(result: Result<T, AppError>): T {
-  if (!result.ok) throw new Error(result.error.message);
-  return result.value;
-}
 
 async function encrypted(plain: Uint8Array): Promise<Uint8Array> {
   const file = unwrap(

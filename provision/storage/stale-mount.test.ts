@@ -5,10 +5,7 @@
 import { describe, expect, test } from "bun:test";
 import { diskStepExecutors } from "../../disks/run-steps.ts";
 import type { DiskMountStep } from "../../disks/model.ts";
-import type { AppError } from "../../lib/core/app-error.ts";
-import { formatError } from "../../lib/core/app-error.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
-import type { Result } from "../../lib/core/result.ts";
 import type { StepContext } from "../../lib/core/step.ts";
 import {
   createSequentialUuidGenerator,
@@ -24,6 +21,7 @@ import type { StoragePlan } from "./plan.ts";
 import { planStorage } from "./plan.ts";
 import { readInstalledMountUnits } from "./run-steps.ts";
 import type { StoragePlanInput } from "./entry-plan.ts";
+import { unwrap } from "../../test/support/unwrap.ts";
 
 const uuid = "0e9554b0-c265-4354-9dd2-04caa654d74e";
 const mountOf = (point: string): DiskMountStep =>
@@ -102,10 +100,6 @@ describe("planning stale mounts", () => {
 });
 
 describe("the unmount step", () => {
-  const unwrap = <T>(result: Result<T, AppError>): T => {
-    if (!result.ok) throw new Error(formatError(result.error));
-    return result.value;
-  };
   const context = (host: FakeHost): StepContext => ({ host, secrets: new Map(), report: () => {} });
   const step = mountOf("/var/lib/k0s/my data");
 

@@ -10,11 +10,8 @@ import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { DiskWipeStep } from "../../disks/model.ts";
 import { diskStepExecutors } from "../../disks/run-steps.ts";
 import { createRealHost } from "../../lib/host/real.ts";
-import { formatError } from "../../lib/core/app-error.ts";
-import type { AppError } from "../../lib/core/app-error.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { Result } from "../../lib/core/result.ts";
 import type { StepContext } from "../../lib/core/step.ts";
 import type { StoragePlan } from "../../provision/storage/plan.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
@@ -23,6 +20,7 @@ import { diskContentFixtures } from "./contents.ts";
 import type { LoopDevice } from "./loop-device.ts";
 import { attachLoopDevice, runOrThrow, loopTestSkipReason } from "./loop-device.ts";
 import { readInventoryOfLoopPaths } from "./own-inventory.ts";
+import { unwrap } from "../support/unwrap.ts";
 
 const reason = loopTestSkipReason("sfdisk", "partx", "mkfs.ext4", "mdadm");
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
@@ -39,11 +37,6 @@ const attached: LoopDevice[] = [];
 afterEach(() => {
   for (const device of attached.splice(0)) device.detach();
 });
-
-function unwrap<T>(result: Result<T, AppError>): T {
-  if (!result.ok) throw new Error(formatError(result.error));
-  return result.value;
-}
 
 /** Loop devices have no serial number, so their path is used instead. */
 async function inventory(): Promise<DiskInventory> {

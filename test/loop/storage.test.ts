@@ -9,16 +9,14 @@ import { buildFilesystemLabel } from "../../disks/label.ts";
 import type { DiskFilesystemStep, DiskWipeStep } from "../../disks/model.ts";
 import { diskStepExecutors } from "../../disks/run-steps.ts";
 import { createRealHost } from "../../lib/host/real.ts";
-import { formatError } from "../../lib/core/app-error.ts";
-import type { AppError } from "../../lib/core/app-error.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
-import type { Result } from "../../lib/core/result.ts";
 import type { StepBase, StepContext, StepExecutor } from "../../lib/core/step.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
 import { createSequentialUuidGenerator, makeDiskSpec, makeStorageDocument } from "../machines/machines.ts";
 import type { LoopDevice } from "./loop-device.ts";
 import { attachLoopDevice, runOrThrow, loopTestSkipReason } from "./loop-device.ts";
 import { readInventoryOfLoopPaths } from "./own-inventory.ts";
+import { unwrap } from "../support/unwrap.ts";
 
 const reason = loopTestSkipReason(
   "mkfs.ext4",
@@ -47,11 +45,6 @@ function disk(sizeMib = 64): LoopDevice {
   const device = attachLoopDevice(sizeMib);
   attached.push(device);
   return device;
-}
-
-function unwrap<T>(result: Result<T, AppError>): T {
-  if (!result.ok) throw new Error(formatError(result.error));
-  return result.value;
 }
 
 const bound = <S extends StepBase>(executor: StepExecutor<S>, step: S) => ({

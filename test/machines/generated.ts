@@ -2,7 +2,6 @@
 import type fc from "fast-check";
 import type { DeviceRef, DeviceSelector, DiskSpec, Document, LuksSpec, RaidSpec } from "../../config/document.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
-import { UNSUPPORTED_STORAGE_SECTIONS } from "../../provision/storage/plan.ts";
 import { makeStorageDocument } from "./machines.ts";
 
 export type RandomValueGenerator = fc.GeneratorValue;
@@ -12,8 +11,6 @@ type StorageDocument = ReturnType<typeof makeStorageDocument>;
 export type FastCheckArbitraries = Pick<typeof fc, "boolean" | "constantFrom" | "integer" | "nat" | "shuffledSubarray">;
 
 const MIB = 1024 * 1024;
-/** True if this release supports encrypted volumes. */
-export const isLuksSupported = !(UNSUPPORTED_STORAGE_SECTIONS as readonly string[]).includes("luks");
 
 export function generateDeviceRef(g: RandomValueGenerator, a: FastCheckArbitraries, disks: readonly Disk[]): DeviceRef {
   const disk = disks[g(a.nat, { max: Math.max(0, disks.length - 1) })];

@@ -21,7 +21,7 @@ import {
   formatPlanningCase,
 } from "./cases.ts";
 import type { StorageDocument } from "./generated.ts";
-import { isLuksSupported, generateDeviceRef } from "./generated.ts";
+import { generateDeviceRef } from "./generated.ts";
 import { planInstallOn } from "./plan-report.ts";
 import { getRecordedInventory, recordedMachineNames, getMachineRecording, makeStorageDocument } from "./machines.ts";
 import { replayInventory } from "./recorded.ts";
@@ -39,7 +39,7 @@ const ids = (plan: StoragePlan): readonly string[] => plan.steps.map((step) => s
 
 const respectsConsent = (planner: Planner) =>
   fc.property(fc.gen(), (g) => {
-    const testCase = generatePlanningCase(g, isLuksSupported);
+    const testCase = generatePlanningCase(g, true);
     const violations = findConsentViolations(
       planner(toStoragePlanInput(testCase)).steps,
       testCase.document,

@@ -5,7 +5,8 @@ import { chunkListSchema, computeChunkDigests } from "../../lib/bundle/chunks.ts
 import { verifyReleaseIndex } from "../../lib/bundle/index-signature.ts";
 import type { ReleaseMetadata } from "../../lib/bundle/model.ts";
 import { parseRaucInfo } from "../../lib/bundle/parse.ts";
-import { readFixture, readJsonFixture, unwrap } from "./fixtures.ts";
+import { readFixture, readJsonFixture } from "./fixtures.ts";
+import { unwrap } from "../support/unwrap.ts";
 
 const bundle = gunzipSync(readFixture("c8d50dc/bundle.raucb.gz"));
 const release = readJsonFixture<ReleaseMetadata>("c8d50dc/bundle.raucb.json");

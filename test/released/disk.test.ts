@@ -21,7 +21,8 @@ import { systemVolumeLabel } from "../../luks/system/model.ts";
 import { openSystemVolume } from "../../luks/system/volumes.ts";
 import type { FakeLuksHeader } from "../support/fake-cryptsetup/model.ts";
 import { FAKE_SYSTEM_DEVICES, FAKE_SYSTEM_VOLUMES, FakeSystemLuks } from "../support/fake-cryptsetup/system-volumes.ts";
-import { openReleasedStore, readFixture, readJsonFixture, unwrap } from "./fixtures.ts";
+import { openReleasedStore, readFixture, readJsonFixture } from "./fixtures.ts";
+import { unwrap } from "../support/unwrap.ts";
 
 const INSTALLATION = "0f1e2d3c4b5a49788796a5b4c3d2e1f0";
 

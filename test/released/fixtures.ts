@@ -2,18 +2,11 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { openCctlStore } from "../../cctl/store/store.ts";
-import type { AppError } from "../../lib/core/app-error.ts";
-import type { Result } from "../../lib/core/result.ts";
 import { fakeHost } from "../support/fake-host.ts";
 
 export const readFixture = (path: string): Buffer => readFileSync(join(import.meta.dir, "testdata", path));
 
 export const readJsonFixture = <T>(path: string): T => JSON.parse(readFixture(path).toString()) as T;
-
-export function unwrap<T>(result: Result<T, AppError>): T {
-  if (!result.ok) throw new Error(result.error.message);
-  return result.value;
-}
 
 /** Returns an operator's machine with the store of that commit. Its clock is fixed, so no certificate ever expires. */
 export function openReleasedStore(commit: string) {

@@ -14,8 +14,9 @@ import { verifyClientCertificate } from "../../lib/pki/verify.ts";
 import { openState } from "../../state/open.ts";
 import { runCctl } from "../support/run-cctl.ts";
 import { decryptSampleBackup } from "../support/sample-backup.ts";
-import { openReleasedStore, readFixture, readJsonFixture, unwrap } from "./fixtures.ts";
+import { openReleasedStore, readFixture, readJsonFixture } from "./fixtures.ts";
 import { readReleasedNodeDatabase } from "./node.ts";
+import { unwrap } from "../support/unwrap.ts";
 
 test.each(["c14db39", "8d5b85a8"])("the store of %s knows its node and issues a certificate", async (commit) => {
   const operator = openReleasedStore(commit);

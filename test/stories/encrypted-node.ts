@@ -18,6 +18,7 @@ import { createNodeStatusService } from "../../supervisor/status/status.ts";
 import type { FakeHost } from "../support/fake-host.ts";
 import { emptyStatusCollectors } from "../support/status-fixture.ts";
 import { activeFakeUnit, startStoryNode } from "./story-node.ts";
+import { unwrap } from "../support/unwrap.ts";
 
 const DEVICES = { state: "/dev/vda7", data: "/dev/vda8" } as const;
 const TPM_SLOT = 0;
@@ -26,11 +27,6 @@ interface FakeVolume {
   readonly keys: Map<number, string>;
   readonly tokens: Record<string, { readonly type: string; readonly keyslots: readonly string[] }>;
   opensByTpm: boolean;
-}
-
-function unwrap<T>(result: Result<T, AppError>): T {
-  if (!result.ok) throw new Error(result.error.message);
-  return result.value;
 }
 
 function installFakeLuks(

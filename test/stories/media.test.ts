@@ -5,9 +5,8 @@ import { forgetMediaKey } from "../../cctl/media/keys.ts";
 import type { MediaOrigin } from "../../cctl/media/model.ts";
 import { buildMediaOverlay } from "../../cctl/media/overlay.ts";
 import { proveBootedFromMedia } from "../../cctl/media/prove.ts";
-import type { AppError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { ok, type Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { parseMediaClaim } from "../../lib/pki/media-proof.ts";
 import { createNodeSecretMasker } from "../../supervisor/logs/node-secrets.ts";
 import { claimByBootMedia } from "../../supervisor/node/media-claim.ts";
@@ -16,6 +15,7 @@ import { createQuietCctlContext, loadMediaOverlay } from "../support/boot-media.
 import { fakeHost } from "../support/fake-host.ts";
 import { runCctl } from "../support/run-cctl.ts";
 import { activeFakeUnit, type StoryNode, startStoryNode } from "./story-node.ts";
+import { unwrap } from "../support/unwrap.ts";
 
 const MAC = "52:54:00:00:00:11";
 const NETBOOT: MediaOrigin = { kind: "netboot", mac: MAC };
@@ -26,11 +26,6 @@ const paths = nodePaths();
 const nodes: StoryNode[] = [];
 afterEach(() => Promise.all(nodes.splice(0).map((node) => node.close())));
 
-function valueOf<T>(result: Result<T, AppError>): T {
-  if (!result.ok) throw new Error(result.error.message);
-  return result.value;
-}
-
 async function createLaptop() {
   const host = fakeHost({ nowMs: Date.now() });
   expect((await runCctl(host, ["pki", "init"])).status).toBe(0);
@@ -38,7 +33,7 @@ async function createLaptop() {
   return {
     host,
     context,
-    build: async (origin: MediaOrigin) => valueOf(await buildMediaOverlay(context, origin)),
+    build: async (origin: MediaOrigin) => unwrap(await buildMediaOverlay(context, origin)),
     prove: ({ address }: StoryNode, mac?: string) =>
       proveBootedFromMedia(context, { host: "127.0.0.1", port: Number(address.split(":")[1]) }, mac),
   };
@@ -55,7 +50,7 @@ async function bootNode(overlay: Uint8Array | undefined, nowMs = Date.now()): Pr
     return "no\n";
   });
   if (overlay !== undefined) loadMediaOverlay(node.machine, overlay);
-  valueOf(await claimByBootMedia(node.services));
+  unwrap(await claimByBootMedia(node.services));
   return node;
 }
 
@@ -70,7 +65,7 @@ describe("the proof", () => {
     await laptop.build({ kind: "netboot", mac: "52:54:00:00:00:12" });
     expect(await laptop.prove(node, MAC)).toEqual(ok({ fingerprint: node.fingerprint, origin: NETBOOT }));
     expect(await laptop.prove(node, "52:54:00:00:00:12")).toEqual(ok(undefined));
-    valueOf(await forgetMediaKey(laptop.context, NETBOOT));
+    unwrap(await forgetMediaKey(laptop.context, NETBOOT));
     expect(await laptop.prove(node, MAC)).toEqual(ok(undefined));
   });
 
@@ -79,7 +74,7 @@ describe("the proof", () => {
     for (const overlay of [await laptop.build(ISO), await laptop.build(ISO)]) {
       const node = await bootNode(overlay);
       expect(await laptop.prove(node, MAC)).toEqual(ok({ fingerprint: node.fingerprint, origin: ISO }));
-      valueOf(await forgetMediaKey(laptop.context, ISO));
+      unwrap(await forgetMediaKey(laptop.context, ISO));
     }
   });
 
@@ -113,15 +108,15 @@ describe("the proof", () => {
     const overlay = await laptop.build(ISO);
     const node = await bootNode(overlay);
     node.bootstrap("role: single\nnode: { name: n1 }\n");
-    expect(valueOf(await laptop.prove(node))?.fingerprint).toBe(node.fingerprint);
+    expect(unwrap(await laptop.prove(node))?.fingerprint).toBe(node.fingerprint);
     await runCctl(laptop.host, ["trust", node.address, "--fingerprint", node.fingerprint]);
     node.machine.put("/proc/self/mounts", "/dev/vda8 /var ext4 rw 0 0\n");
-    const client = valueOf(await createNodeClient(laptop.context, node.address));
-    valueOf(await client.post("/v1/lifecycle/reset", { confirm: "n1", destroyCluster: true }));
+    const client = unwrap(await createNodeClient(laptop.context, node.address));
+    unwrap(await client.post("/v1/lifecycle/reset", { confirm: "n1", destroyCluster: true }));
     await node.settled();
     expect(node.machine.text(paths.mediaClaim)).toBeUndefined();
     loadMediaOverlay(node.machine, overlay);
-    valueOf(await claimByBootMedia(node.services));
+    unwrap(await claimByBootMedia(node.services));
     expect(node.state.claim.get()).toBeUndefined();
   });
 });
@@ -130,7 +125,7 @@ describe("a wrong clock", () => {
   test.each([-50, 3, 40])("that is off by %d years is set by the request for the proof", async (years) => {
     const laptop = await createLaptop();
     const node = await bootNode(await laptop.build(ISO), Date.now() + years * YEAR_MS);
-    expect(valueOf(await laptop.prove(node))?.fingerprint).toBe(node.fingerprint);
+    expect(unwrap(await laptop.prove(node))?.fingerprint).toBe(node.fingerprint);
     expect(yearsAhead(node)).toBe(0);
   });
 
@@ -153,8 +148,8 @@ describe("a wrong clock", () => {
 
 test("the media do not claim a node again after a re-key", async () => {
   const node = await bootNode(await (await createLaptop()).build(ISO));
-  valueOf(unpinOperatorCa(node.state, Date.now()));
-  valueOf(await claimByBootMedia(node.services));
+  unwrap(unpinOperatorCa(node.state, Date.now()));
+  unwrap(await claimByBootMedia(node.services));
   expect(node.state.claim.get()).toBeUndefined();
 });
 
@@ -163,7 +158,7 @@ test("the key is private in the store, and masked in the node's logs and support
   const node = await bootNode(await laptop.build(NETBOOT));
   const key = parseMediaClaim(node.machine.text(paths.mediaClaim) ?? "")?.key.reveal() ?? "";
   const file = "/home/ann/.corium/media/netboot-525400000011.key";
-  expect([laptop.host.text(file), valueOf(await laptop.host.files.stat(file))?.mode]).toEqual([`${key}\n`, 0o600]);
+  expect([laptop.host.text(file), unwrap(await laptop.host.files.stat(file))?.mode]).toEqual([`${key}\n`, 0o600]);
   const mask = await createNodeSecretMasker(node.services)();
   expect(mask(`found ${key} here`)).not.toContain(key);
 });

@@ -4,9 +4,7 @@ import { appendFileSync, closeSync, mkdirSync, openSync, statSync, writeSync } f
 import { dirname } from "node:path";
 import { parseDocument } from "../../../config/load.ts";
 import { RUNC_ARGV } from "../../../k0s/pods/freezer.ts";
-import { type AppError, formatError } from "../../../lib/core/app-error.ts";
 import type { Exec } from "../../../lib/core/ports.ts";
-import type { Result } from "../../../lib/core/result.ts";
 import { Secret } from "../../../lib/core/secret.ts";
 import { createRealHost } from "../../../lib/host/real.ts";
 import { restoreSnapshot } from "../../../restic/calls.ts";
@@ -15,6 +13,7 @@ import { copySource } from "../../../supervisor/volume-backup/copy-source.ts";
 import type { CopyConsistency } from "../../../supervisor/volume-backup/model.ts";
 import { putInPlace } from "../../../supervisor/volume-restore/put-in-place.ts";
 import { BENCH_DIRECTORY, CHANGED_MIB, DATA_DIRECTORY, MIB, type TaskMeasurement } from "./model.ts";
+import { unwrap } from "../../support/unwrap.ts";
 
 const PAGE_BYTES = 4096;
 const DEFAULT_MAX_PAUSE_MS = 20_000;
@@ -31,11 +30,6 @@ const repository = {
 };
 const { document } = parseDocument("role: single", { nowMs: 0 });
 let pausedMs = 0;
-
-function unwrap<T>(result: Result<T, AppError>): T {
-  if (!result.ok) throw new Error(formatError(result.error));
-  return result.value;
-}
 
 const pathOfFile = (index: number): string => `${DATA_DIRECTORY}/${Math.floor(index / 100)}/${index}`;
 

@@ -6,9 +6,7 @@
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { createRealHost } from "../../../lib/host/real.ts";
-import { type AppError, formatError } from "../../../lib/core/app-error.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
-import type { Result } from "../../../lib/core/result.ts";
 import { openState } from "../../../state/open.ts";
 import { beginOperation } from "../../../state/runner.ts";
 import { createCurrentDocumentReader } from "../../../supervisor/node/current-document.ts";
@@ -17,16 +15,12 @@ import { waitForKubernetesHealthGate } from "../../../supervisor/upgrade/gates.t
 import type { RecordedKubernetesHealth } from "../../../supervisor/upgrade/regressions.ts";
 import { readPreStartHealth, captureKubernetesHealth } from "../../../supervisor/upgrade/inspect.ts";
 import type { TrialBootRecord } from "../../../supervisor/upgrade/records.ts";
+import { unwrap } from "../../support/unwrap.ts";
 
 const RECORD = "/var/gate/record.json";
 
-function must<T>(result: Result<T, AppError>): T {
-  if (!result.ok) throw new Error(formatError(result.error));
-  return result.value;
-}
-
 const [host, paths] = [createRealHost(), nodePaths()];
-const state = must(openState(paths));
+const state = unwrap(openState(paths));
 const [boot, document] = [await tryReadBootFacts(host, paths), createCurrentDocumentReader(state)()?.document];
 if (boot === undefined || document === undefined) throw new Error("this node is not in service");
 const ports = { host, state, boot };
@@ -37,7 +31,7 @@ if (command === "record") {
   const run = beginOperation({ host, state, version: "test" }, "upgrade", { kind: "local" });
   if (!run.ok) throw new Error("another operation is running");
   const before = {
-    ground: must(await readPreStartHealth(ports, document)),
+    ground: unwrap(await readPreStartHealth(ports, document)),
     cluster: await captureKubernetesHealth(ports, document),
   };
   run.value.succeed();
