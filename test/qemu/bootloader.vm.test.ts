@@ -8,11 +8,12 @@ import type { BootloaderAnswer } from "../../api/upgrade.ts";
 import { renderInstalledGrubConfig } from "../../iso/grub.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { createRawImage, writeImageBytes } from "./harness/disk.ts";
-import { BOOT_TIMEOUT_MS, UPGRADE_TIMEOUT_MS, createEncryptedVmNode } from "./harness/encrypted-node.ts";
+import { BOOT_TIMEOUT_MS, createEncryptedVmNode } from "./harness/encrypted-node.ts";
 import { readTestImageMetadata } from "./harness/image.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 import { ReplayedImage } from "./harness/replayed-image.ts";
 import { countLoggedEntries, readWriteLog } from "./harness/write-log.ts";
+import { UPGRADE_TIMEOUT_MS } from "./harness/upgraded-node.ts";
 
 const DOCUMENT = `role: single
 cluster: { name: shop }

@@ -9,15 +9,11 @@ import { DISABLE_ASLR_ARGUMENT, type VmDiskOptions } from "../../sandbox/qemu/op
 import type { Vm } from "../../sandbox/qemu/vm.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { createQcow2Image, runHostTool } from "./harness/disk.ts";
-import {
-  BOOT_TIMEOUT_MS,
-  LOCKED_MENU_PATTERN,
-  UPGRADE_TIMEOUT_MS,
-  createEncryptedVmNode,
-} from "./harness/encrypted-node.ts";
+import { BOOT_TIMEOUT_MS, LOCKED_MENU_PATTERN, createEncryptedVmNode } from "./harness/encrypted-node.ts";
 import { buildTestImage } from "./harness/image.ts";
 import { addOverlay, corruptPartitions, listWrittenPartitions } from "./harness/partitions.ts";
 import { buildTestRelease } from "./harness/releases.ts";
+import { UPGRADE_TIMEOUT_MS } from "./harness/upgraded-node.ts";
 
 const node = await createEncryptedVmNode("encrypted-mirror");
 const { operator } = node;

@@ -6,14 +6,10 @@ import { join } from "node:path";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { createQcow2Image } from "./harness/disk.ts";
-import {
-  BOOT_TIMEOUT_MS,
-  LOCKED_MENU_PATTERN,
-  UPGRADE_TIMEOUT_MS,
-  createEncryptedVmNode,
-} from "./harness/encrypted-node.ts";
+import { BOOT_TIMEOUT_MS, LOCKED_MENU_PATTERN, createEncryptedVmNode } from "./harness/encrypted-node.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 import { createConsoleTypist } from "./harness/typist.ts";
+import { UPGRADE_TIMEOUT_MS } from "./harness/upgraded-node.ts";
 
 const planted = (place: string): string => `planted-in-${place}-7f3a91c2`;
 const DOCUMENT = `# ${planted("the-document")}

@@ -7,15 +7,11 @@ import { createSecureBootKeys } from "../../iso/build/secure-boot-keys.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { createQcow2Image } from "./harness/disk.ts";
-import {
-  BOOT_TIMEOUT_MS,
-  LOCKED_MENU_PATTERN,
-  UPGRADE_TIMEOUT_MS,
-  createEncryptedVmNode,
-} from "./harness/encrypted-node.ts";
+import { BOOT_TIMEOUT_MS, LOCKED_MENU_PATTERN, createEncryptedVmNode } from "./harness/encrypted-node.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 import { type TamperedDisk, copyDiskForTampering } from "./harness/tampered-disk.ts";
 import { createConsoleTypist } from "./harness/typist.ts";
+import { UPGRADE_TIMEOUT_MS } from "./harness/upgraded-node.ts";
 
 const DOCUMENT = `role: single
 cluster: { name: ship }

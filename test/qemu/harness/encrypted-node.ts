@@ -6,17 +6,12 @@ import { createTestCctlUser, type TestCctlUser } from "../../../sandbox/qemu/nod
 import { DISABLE_ASLR_ARGUMENT, type VmOptions } from "../../../sandbox/qemu/options.ts";
 import { findFreePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
 import { until } from "../../../sandbox/until.ts";
-import { runHostTool } from "./disk.ts";
-import { type TestImage, locateImageFiles } from "./image.ts";
+import { type TestImage, buildImageInto } from "./image.ts";
 import { markClockSynchronized } from "./inside.ts";
 
 export const BOOT_TIMEOUT_MS = 1_200_000;
-/** Under emulation, writing a slot takes as long as a boot, and a failed trial needs two boots. */
-export const UPGRADE_TIMEOUT_MS = 2 * BOOT_TIMEOUT_MS;
 export const LOCKED_MENU_PATTERN =
   /this node is locked[^]*reason: ([^]*?)address: [^]*type a letter, then press Enter:/;
-
-const BUILD_SCRIPT = join(import.meta.dir, "../../../iso/build.ts");
 
 export interface BootOptions extends Pick<VmOptions, "disks" | "media" | "isRebootExit"> {
   /** Each name is a separate TPM. */
@@ -88,12 +83,8 @@ export async function createEncryptedVmNode(name: string, { isInSetupMode = fals
     get vm() {
       return requireVm();
     },
-    async buildImage(...buildOptions) {
-      const out = join(operator.directory, "image");
-      const options = ["--k0s", "sim", "--dev-shell", "--args", DISABLE_ASLR_ARGUMENT, "--out", out];
-      await runHostTool([process.execPath, BUILD_SCRIPT, ...options, ...buildOptions]);
-      return locateImageFiles(out);
-    },
+    buildImage: (...options) =>
+      buildImageInto(join(operator.directory, "image"), ["--args", DISABLE_ASLR_ARGUMENT, ...options]),
     async boot({ tpm = "tpm", hasSecureBoot = true, ...options }) {
       await cut();
       const firmwareVars = join(operator.directory, hasSecureBoot ? "secure.fd" : "plain.fd");

@@ -23,6 +23,15 @@ export const locateImageFiles = (directory: string): TestImage => {
   return { iso: join(directory, iso), pxe: join(directory, "pxe") };
 };
 
+/** Builds a test image in the directory, with more options for `iso/build.ts`. */
+export async function buildImageInto(directory: string, options: readonly string[]): Promise<TestImage> {
+  const argv = [process.execPath, "iso/build.ts", "--k0s", "sim", "--dev-shell", "--out", directory, ...options];
+  const child = Bun.spawn(argv, { cwd: repository, stdin: "ignore", stdout: "pipe", stderr: "pipe" });
+  const [out, err, code] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
+  if (code !== 0) throw new Error(`the image of the tests was not built: exit ${code}\n${out}${err}`);
+  return locateImageFiles(directory);
+}
+
 /**
  * Builds the test image; build stages are cached by their inputs. The runner builds it once and passes its directory in
  * CORIUM_VM_IMAGE.
@@ -36,17 +45,13 @@ export async function buildTestImage(
   const key = baked === "" ? "plain" : createHash("sha256").update(baked).digest("hex").slice(0, 12);
   const directory = join(images, key);
   mkdirSync(directory, { recursive: true });
-  const argv = [process.execPath, "iso/build.ts", "--k0s", "sim", "--dev-shell", "--out", directory];
+  const options: string[] = [];
   if (document !== undefined) {
     writeFileSync(join(directory, "config.yaml"), document);
-    argv.push("--config", join(directory, "config.yaml"));
+    options.push("--config", join(directory, "config.yaml"));
   }
-  if (kernelArguments !== undefined) argv.push("--args", kernelArguments);
-  argv.push(...buildOptions);
-  const child = Bun.spawn(argv, { cwd: repository, stdin: "ignore", stdout: "pipe", stderr: "pipe" });
-  const [out, err, code] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
-  if (code !== 0) throw new Error(`the image of the tests was not built: exit ${code}\n${out}${err}`);
-  return locateImageFiles(directory);
+  if (kernelArguments !== undefined) options.push("--args", kernelArguments);
+  return await buildImageInto(directory, [...options, ...buildOptions]);
 }
 
 /** Returns the runner's prebuilt image, or builds one. If a document is given, it is baked into the boot media. */

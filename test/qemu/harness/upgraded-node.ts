@@ -14,7 +14,8 @@ import type { VmDiskOptions } from "../../../sandbox/qemu/options.ts";
 import { join } from "node:path";
 import { createQcow2Image } from "./disk.ts";
 
-export const UPGRADE_TIMEOUT_MS = 1_800_000;
+/** Under emulation, writing a slot takes as long as a boot, and a failed trial needs two boots. */
+export const UPGRADE_TIMEOUT_MS = 2_400_000;
 export const SYSCTL_FILE_PATH = "/etc/sysctl.d/90-corium.conf";
 export const UPGRADE_DATA_DISKS = ["data-a", "data-b"].map((serial) => ({ serial, sizeMiB: 512 }));
 
