@@ -5,7 +5,7 @@ import type { ReleaseAnswer, UpgradeAnswer } from "../upgrade.ts";
 export const describeRelease = ({ version, digest }: ReleaseAnswer): string => `${version} (${digest.slice(0, 8)})`;
 
 export type LabeledUpgradeStatusLine = readonly [
-  label: "running" | "kept" | "target" | "previous" | "failed",
+  label: "running" | "fallback" | "kept" | "target" | "previous" | "failed",
   text: string,
 ];
 
@@ -17,10 +17,12 @@ export function formatReleaseLines({
   failed,
 }: UpgradeAnswer): readonly LabeledUpgradeStatusLine[] {
   const withK0s = (release: ReleaseAnswer): string => `${describeRelease(release)}, k0s ${release.k0sVersion}`;
-  const lines: LabeledUpgradeStatusLine[] = [["running", withK0s(running)]];
+  // During a trial, the field `running` holds the old release, even after the node has booted the new one.
+  const isOnTrial = target?.state === "trial";
+  const lines: LabeledUpgradeStatusLine[] = [[isOnTrial ? "fallback" : "running", withK0s(running)]];
   if (kept !== undefined) lines.push(["kept", `${withK0s(kept)}, starts at the next boot`]);
   if (target !== undefined) {
-    lines.push(["target", `${withK0s(target)}, ${target.state === "trial" ? "on trial" : "staged"}`]);
+    lines.push(["target", `${withK0s(target)}, ${isOnTrial ? "on trial" : "staged"}`]);
   }
   if (previous !== undefined) lines.push(["previous", withK0s(previous)]);
   for (const release of failed) lines.push(["failed", `${describeRelease(release)}, ${release.at}: ${release.reason}`]);

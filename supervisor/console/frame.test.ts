@@ -42,7 +42,7 @@ const node = (changes: Partial<NodeAnswer> = {}): NodeAnswer => ({
 });
 
 describe("status screen", () => {
-  test("during a trial boot, shows the running release, the target, the newest failure and the current wait", () => {
+  test("during a trial boot, shows the fallback release, the target, the newest failure and the current wait", () => {
     const release = (version: string) => ({ version, digest: "0123456789abcdef", k0sVersion: "v1.36.3+k0s.2" });
     const noUpgrade = { running: release("1.0.0"), failed: [], snapshots: [] };
     const failed = ["1.0.2", "1.0.1"].map((version) => ({ ...release(version), at: "TIME", reason: "k0s looped" }));
@@ -50,13 +50,22 @@ describe("status screen", () => {
     const operation = { id: "op1", kind: "upgrade", message: "waiting for k0s to respond" };
     expect(renderStatusLines(view({ node: node({ upgrade, operation }) })).slice(5)).toEqual([
       "waiting: k0s to respond",
-      "running release: 1.0.0 (01234567), k0s v1.36.3+k0s.2",
+      "fallback release: 1.0.0 (01234567), k0s v1.36.3+k0s.2",
       "target release: 1.1.0 (01234567), k0s v1.36.3+k0s.2, on trial",
       "failed release: 1.0.2 (01234567), TIME: k0s looped",
     ]);
     expect(renderStatusLines(view({ node: node({ upgrade: noUpgrade }) }))).toEqual(
       renderStatusLines(view({ node: node() })),
     );
+  });
+
+  test("after a failed trial, shows the running release and marks a truncated reason", () => {
+    const running = { version: "1.0.0", digest: "0123456789abcdef", k0sVersion: "v1.36.3+k0s.2" };
+    const failed = [{ ...running, version: "1.1.0", at: "TIME", reason: "x".repeat(200) }];
+    expect(renderStatusLines(view({ node: node({ upgrade: { running, failed, snapshots: [] } }) })).slice(-2)).toEqual([
+      "running release: 1.0.0 (01234567), k0s v1.36.3+k0s.2",
+      `failed release: 1.1.0 (01234567), TIME: ${"x".repeat(117)}...`,
+    ]);
   });
 
   test.each([{}, { isKeyRequired: true }])("shows the fingerprint of a claimed node, for cctl trust: %j", (more) => {

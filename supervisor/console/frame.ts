@@ -204,6 +204,11 @@ const renderWarnings = ({ bootstrap }: ConsoleView): string[] => [
 const formatProgressLine = (message: string): string =>
   /^waiting\b/.test(message) ? `waiting: ${message.replace(/^waiting (for )?/, "")}` : `doing: ${message}`;
 
+const MAX_TEXT_LENGTH = 2 * TERMINAL_COLUMNS;
+
+const truncateLongText = (text: string): string =>
+  text.length <= MAX_TEXT_LENGTH ? text : `${text.slice(0, MAX_TEXT_LENGTH - 3)}...`;
+
 /** Shows only the first reason. `cctl diff` lists all of them. */
 function renderConfig(node: NodeAnswer | undefined): string[] {
   const { state, reasons } = node?.config ?? { state: "unconfigured", reasons: [] };
@@ -222,9 +227,7 @@ function renderReleases(node: NodeAnswer | undefined): string[] {
   if (node?.upgrade === undefined) return [];
   // The screen is small, so it shows only the newest failure and the start of its reason.
   const lines = formatReleaseLines({ ...node.upgrade, failed: node.upgrade.failed.slice(0, 1) });
-  return lines.length === 1
-    ? []
-    : lines.map(([label, text]) => `${label} release: ${text}`.slice(0, 2 * TERMINAL_COLUMNS));
+  return lines.length === 1 ? [] : lines.map(([label, text]) => truncateLongText(`${label} release: ${text}`));
 }
 
 function renderClaim({ enrollment, node, addresses }: ConsoleView): string[] {
@@ -267,7 +270,7 @@ function renderKubernetes(node: NodeAnswer | undefined): string[] {
 /** Lists only the add-ons that have a problem. */
 const renderAddons = (node: NodeAnswer | undefined): string[] =>
   (node?.addons ?? []).flatMap(({ name, problem }) =>
-    problem === undefined ? [] : [`add-on: ${name}: ${problem.slice(0, 2 * TERMINAL_COLUMNS)}`],
+    problem === undefined ? [] : [`add-on: ${name}: ${truncateLongText(problem)}`],
   );
 
 /** The system array exists from installation onwards, so it is shown even before the node is provisioned. */
