@@ -378,6 +378,15 @@ test("prints the hint of a warning on its own line", () => {
   expect(lines.join("\n")).toContain("warning: a\n  hint: b");
 });
 
+test.each([
+  ["warning: links: no DNS server", "warning: links: no DNS server"],
+  ["config.yaml:17:8: warning: links: no DNS server", "warning: config.yaml:17:8: links: no DNS server"],
+  ["peer R4IrfbGF… has no endpoint", "warning: peer R4IrfbGF... has no endpoint"],
+])("prints the warning %j as %j", (warning, line) => {
+  const bootstrap = { kind: "bootstrap", state: "running", warnings: [warning] } as const;
+  expect(renderStatusLines(view({ bootstrap }))).toContain(line);
+});
+
 test("lists the steps between two polls, unless the node is encrypted", () => {
   const after = (...startedSteps: string[]): ConsoleView =>
     view({

@@ -347,10 +347,10 @@ const formatTimeOfDay = (atMs: number): string => new Date(atMs).toISOString().s
 
 /**
  * Replaces everything but printable ASCII with `?`. Names from documents and disks can contain anything, and no control
- * character may reach a terminal.
+ * character may reach a terminal. The ellipsis, which Corium's own messages use, is spelled out instead.
  */
 export const toPrintableAscii = (text: string): string =>
-  [...text].map((char) => (char >= " " && char <= "~" ? char : "?")).join("");
+  [...text.replaceAll("…", "...")].map((char) => (char >= " " && char <= "~" ? char : "?")).join("");
 
 /** Wraps a line at spaces where possible and indents the continuation lines. */
 export function wrapConsoleLine(line: string, columns: number): string[] {

@@ -33,5 +33,5 @@ export function parseBootstrapStatus(text: string): BootstrapStatus | undefined 
   return schema.safeParse(parseJson(text)).data;
 }
 
-/** Prefixes a message with "warning: " unless it already has that prefix, as formatted findings do. */
-export const formatWarningLine = (text: string): string => `warning: ${text.replace(/^warning: /, "")}`;
+/** Starts a message with "warning: ". A formatted finding already has that word, at the start or after its position. */
+export const formatWarningLine = (text: string): string => `warning: ${text.replace(/^(.*?: )??warning: /, "$1")}`;
