@@ -383,8 +383,8 @@ test.each([
   ["config.yaml:17:8: warning: links: no DNS server", "warning: config.yaml:17:8: links: no DNS server"],
   ["peer R4IrfbGF… has no endpoint", "warning: peer R4IrfbGF... has no endpoint"],
 ])("prints the warning %j as %j", (warning, line) => {
-  const bootstrap = { kind: "bootstrap", state: "running", warnings: [warning] } as const;
-  expect(renderStatusLines(view({ bootstrap }))).toContain(line);
+  const lines = renderStatusLines(view({ bootstrap: { kind: "bootstrap", state: "running", warnings: [warning] } }));
+  expect(lines).toContain(line);
 });
 
 test("lists the steps between two polls, unless the node is encrypted", () => {
