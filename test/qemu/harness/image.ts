@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import { buildEmbeddedConfigCpio } from "../../../iso/baked.ts";
 import type { Architecture } from "../../../lib/core/architecture.ts";
 import { DISABLE_ASLR_ARGUMENT, type VmOptions } from "../../../sandbox/qemu/options.ts";
+import { runHostTool } from "./disk.ts";
 
 export interface TestImage {
   readonly iso: string;
@@ -25,10 +26,8 @@ export const locateImageFiles = (directory: string): TestImage => {
 
 /** Builds a test image in the directory, with more options for `iso/build.ts`. */
 export async function buildImageInto(directory: string, options: readonly string[]): Promise<TestImage> {
-  const argv = [process.execPath, "iso/build.ts", "--k0s", "sim", "--dev-shell", "--out", directory, ...options];
-  const child = Bun.spawn(argv, { cwd: repository, stdin: "ignore", stdout: "pipe", stderr: "pipe" });
-  const [out, err, code] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
-  if (code !== 0) throw new Error(`the image of the tests was not built: exit ${code}\n${out}${err}`);
+  const script = join(repository, "iso/build.ts");
+  await runHostTool([process.execPath, script, "--k0s", "sim", "--dev-shell", "--out", directory, ...options]);
   return locateImageFiles(directory);
 }
 
