@@ -55,6 +55,17 @@ describe("resolveDevice", () => {
     expect(text).toContain("/dev/vda");
   });
 
+  test.each([
+    ["the boot media", { bus: "usb" }, "boot-medium", "/dev/sda"],
+    ["the system disk", "/dev/disk/by-id/virtio-SYSTEM", "twins", "/dev/vda"],
+    ["a disk that shares its serial", { serial: "0123456789" }, "twins", "/dev/vdb"],
+    ["a removable disk", { maxSize: "1GB" }, "ssd-and-nvme", "/dev/sda"],
+  ] as const)("reports %s as unusable rather than missing, and lists it first", (_, ref, machine, path) => {
+    const [message, firstDisk] = select(ref, machine).split("\n");
+    expect(message).toStartWith("no usable disk matches ");
+    expect(firstDisk?.trim()).toStartWith(`${path} (`);
+  });
+
   test("never selects the boot media, even by path", () => {
     expect(select({ minSize: "16GB" }, "boot-medium")).toBe("/dev/sdb");
     expect(select("/dev/sda", "boot-medium")).toContain("the boot media of this system");

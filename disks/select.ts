@@ -12,10 +12,12 @@ import { isReadFailureForDisk } from "./lint.ts";
 
 /**
  * Resolves a device path or selector to exactly one disk. On failure, the error lists every disk with its size in bytes
- * and why it does or does not match.
+ * and why it does or does not match, starting with the disks that the reference describes.
  */
 export function resolveDiskRef(ref: DeviceRef, inventory: DiskInventory): Result<Disk, AppError> {
-  const candidates = inventory.disks.map((disk) => ({ disk, reasons: listMismatches(ref, disk, inventory) }));
+  const described = inventory.disks.filter((disk) => isDescribedBy(ref, disk));
+  const others = inventory.disks.filter((disk) => !isDescribedBy(ref, disk));
+  const candidates = [...described, ...others].map((disk) => ({ disk, reasons: listMismatches(ref, disk, inventory) }));
   const matching = candidates.filter(({ reasons }) => reasons.length === 0);
   const [first] = matching;
   if (first !== undefined && matching.length === 1) return ok(first.disk);
@@ -29,7 +31,7 @@ export function resolveDiskRef(ref: DeviceRef, inventory: DiskInventory): Result
       details,
       hint: "select the disk by its serial or wwn",
     });
-  return fail("disk-not-found", `no disk matches ${wanted}`, {
+  return fail("disk-not-found", `${described.length > 0 ? "no usable disk" : "no disk"} matches ${wanted}`, {
     details: details.length > 0 ? details : ["no disks were detected"],
     hint: hintFor(ref, inventory),
   });
@@ -56,9 +58,11 @@ export function checkDiskUsability(
 
 /** Returns true if the path or selector matches the disk, even if the disk may not be used. */
 export const diskMatchesRef = (ref: DeviceRef, disk: Disk, inventory: DiskInventory): boolean =>
-  typeof ref === "string"
-    ? disk.path === ref || disk.links.includes(ref)
-    : selectorMismatches(ref, disk, inventory).length === 0;
+  isDescribedBy(ref, disk) && (typeof ref === "string" || listSerialConflicts(ref, disk, inventory).length === 0);
+
+/** Compares the disk's own attributes with the path or selector, regardless of the other disks. */
+const isDescribedBy = (ref: DeviceRef, disk: Disk): boolean =>
+  typeof ref === "string" ? disk.path === ref || disk.links.includes(ref) : selectorMismatches(ref, disk).length === 0;
 
 function listExclusionReasons(disk: Disk, inventory: DiskInventory): string[] {
   const reasons: string[] = [];
@@ -79,13 +83,24 @@ function listMismatches(ref: DeviceRef, disk: Disk, inventory: DiskInventory): s
     if (!diskMatchesRef(ref, disk, inventory)) return [`not ${ref}`];
     return listExclusionReasons(disk, inventory);
   }
-  const reasons = [...listExclusionReasons(disk, inventory), ...selectorMismatches(ref, disk, inventory)];
+  const reasons = [
+    ...listExclusionReasons(disk, inventory),
+    ...selectorMismatches(ref, disk),
+    ...listSerialConflicts(ref, disk, inventory),
+  ];
   const isNamed = ref.serial !== undefined || ref.wwn !== undefined || ref.bus === "usb";
   if (disk.isRemovable && !isNamed) reasons.push("removable, and not selected by path, serial or wwn");
   return reasons;
 }
 
-function selectorMismatches(selector: DeviceSelector, disk: Disk, inventory: DiskInventory): string[] {
+function listSerialConflicts({ serial }: DeviceSelector, disk: Disk, inventory: DiskInventory): string[] {
+  if (serial === undefined || disk.identity.serial !== serial.trim()) return [];
+  const others = inventory.disks.filter((other) => other !== disk && other.identity.serial === disk.identity.serial);
+  if (others.length === 0) return [];
+  return [`has the same serial as ${others.map((other) => other.path).join(", ")}, so the serial cannot select it`];
+}
+
+function selectorMismatches(selector: DeviceSelector, disk: Disk): string[] {
   const reasons: string[] = [];
   const { identity } = disk;
   const compareField = (
@@ -101,13 +116,6 @@ function selectorMismatches(selector: DeviceSelector, disk: Disk, inventory: Dis
   compareField("model", selector.model, identity.model, isGlobMatch(selector.model, identity.model));
   compareField("type", selector.type, disk.type, disk.type === selector.type);
   compareField("bus", selector.bus, disk.bus, disk.bus === selector.bus);
-  if (selector.serial !== undefined && identity.serial === selector.serial.trim()) {
-    const others = inventory.disks.filter((other) => other !== disk && other.identity.serial === identity.serial);
-    if (others.length > 0)
-      reasons.push(
-        `has the same serial as ${others.map((other) => other.path).join(", ")}, so the serial cannot select it`,
-      );
-  }
   const minBytes = selector.minSize === undefined ? undefined : parseSize(selector.minSize);
   const maxBytes = selector.maxSize === undefined ? undefined : parseSize(selector.maxSize);
   if (

@@ -71,7 +71,7 @@ function formatOutcome(result: PlanOutcome, reported: Set<string>): string {
   const codes = `refused: ${errors.map(({ code }) => code).join(", ")}${warningCodes}`;
   // From the list of all disks, keep only the line that explains why the named disk was not accepted.
   const reasons = fresh.flatMap(({ message, details = [] }) => {
-    const own = details.filter((line) => line.startsWith(`${message.replace("no disk matches ", "")} `));
+    const own = details.filter((line) => line.startsWith(`${message.replace("no usable disk matches ", "")} `));
     return [message, ...own.map((line) => `  ${line}`)];
   });
   return [codes, ...reasons.map((line) => `      ${line}`)].join("\n");

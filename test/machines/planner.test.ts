@@ -38,9 +38,9 @@ describe("on every machine", () => {
         expect(["disk-ambiguous", "disk-not-found"]).toContain(found.error.code);
         const details = found.error.details ?? [];
         expect(details.length).toBe(inventory.disks.length);
-        for (const [index, { path, sizeBytes }] of inventory.disks.entries()) {
-          expect(details[index]).toStartWith(`${path} (`);
-          expect(details[index]).toContain(`, ${sizeBytes} bytes: `);
+        for (const { path, sizeBytes } of inventory.disks) {
+          const line = details.find((each) => each.startsWith(`${path} (`));
+          expect(line).toContain(`, ${sizeBytes} bytes: `);
         }
         const matching = details.filter((line) => line.endsWith(": matches")).length;
         expect(matching === 0 ? "disk-not-found" : "disk-ambiguous").toBe(found.error.code);

@@ -292,12 +292,12 @@ describe("a live system", () => {
       ).toContain("serial installed");
 
       await apply(installOn("{ disk: { bus: usb }, wipe: true }"));
-      expect(await waitForFailure("install", /no disk matches \{bus: usb\}/)).toMatch(
+      expect(await waitForFailure("install", /no usable disk matches \{bus: usb\}/)).toMatch(
         /\/dev\/sd\w \(.*the boot media of this system/,
       );
 
       await apply(installOn("{ disk: { serial: twin }, wipe: true }"));
-      const twin = await waitForFailure("install", /no disk matches \{serial: twin\}/);
+      const twin = await waitForFailure("install", /no usable disk matches \{serial: twin\}/);
       expectBothTwins(twin);
 
       await apply(goodInstall + storage(false) + forbidden);
@@ -324,8 +324,8 @@ describe("a first boot from disk", () => {
         /raid\[0\]\.devices\[0\]: disk \/dev\/sd\w \(QEMU HARDDISK, serial old-ext4, 256 MiB\) contains data: ext4 "PHOTOS" on the whole disk at 0x438/,
         /raid\[0\]\.devices\[1\]: disk \/dev\/nvme0n1 \(QEMU NVMe Ctrl, serial foreign-a, 256 MiB\) contains data: linux_raid_member "otherhost:theirs" on the whole disk at 0x1000; it is a member of array theirs, together with \/dev\/vd\w \(no model, serial foreign-b, 256 MiB\)/,
         /disks\[0\]\.device: disk \/dev\/vd\w \(no model, serial gpt-ext4, 256 MiB\) contains data: .*gpt on the whole disk at .*ext4 .*on partition 1/,
-        /disks\[2\]\.device: no disk matches \{serial: twin\}/,
-        /disks\[3\]\.device: no disk matches \/dev\/disk\/by-id\/virtio-system/,
+        /disks\[2\]\.device: no usable disk matches \{serial: twin\}/,
+        /disks\[3\]\.device: no usable disk matches \/dev\/disk\/by-id\/virtio-system/,
         /\(no model, serial system, 6 GiB\).*: the disk of the running system/,
       ];
       // The data disks were absent when the installation's document was confirmed, so the node stops at them.
