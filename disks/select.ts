@@ -12,11 +12,11 @@ import { isReadFailureForDisk } from "./lint.ts";
 
 /**
  * Resolves a device path or selector to exactly one disk. On failure, the error lists every disk with its size in bytes
- * and why it does or does not match, starting with the disks that the reference describes.
+ * and why it does or does not match. Disks that match come first, even if they cannot be used.
  */
 export function resolveDiskRef(ref: DeviceRef, inventory: DiskInventory): Result<Disk, AppError> {
   const described = inventory.disks.filter((disk) => isDescribedBy(ref, disk));
-  const others = inventory.disks.filter((disk) => !isDescribedBy(ref, disk));
+  const others = inventory.disks.filter((disk) => !described.includes(disk));
   const candidates = [...described, ...others].map((disk) => ({ disk, reasons: listMismatches(ref, disk, inventory) }));
   const matching = candidates.filter(({ reasons }) => reasons.length === 0);
   const [first] = matching;
