@@ -31,6 +31,7 @@ const commands: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
   reset: async () => (await import("./supervisor/operations/reset.main.ts")).resetCommand,
   "restore-volume": async () =>
     (await import("./supervisor/volume-restore/restore-volume.main.ts")).restoreVolumeCommand,
+  "route-services": async () => (await import("./supervisor/node/route-services.main.ts")).routeServicesCommand,
   schema: async () => (await import("./offline/offline.main.ts")).schemaCommand,
   serve: async () => (await import("./supervisor/server/serve.main.ts")).serveCommand,
   "serve-locked": async () => (await import("./supervisor/server/locked/serve-locked.main.ts")).serveLockedCommand,

@@ -7,6 +7,7 @@ import { registerEtcdBackupCases, registerSqliteBackupCase } from "./single-node
 import { registerGateCases } from "./single-node/gate.ts";
 import { registerHardwareCases } from "./single-node/hardware.ts";
 import { listHostLinks, registerIsolationCases } from "./single-node/isolation.ts";
+import { registerNoGatewayCases } from "./single-node/no-gateway.ts";
 import { registerKeepClaimCase } from "./single-node/reset.ts";
 
 setDefaultTimeout(FIRST_BOOT_TIMEOUT_MS);
@@ -25,6 +26,7 @@ afterAll(() => lab.close());
 
 registerIsolationCases(lab, node, linksBefore);
 registerHardwareCases(lab, node);
+registerNoGatewayCases(node);
 // A restore waits for the workload, so it comes before the gate's cases, which leave broken pods behind.
 registerSqliteBackupCase(lab, node);
 registerGateCases(lab, node);
