@@ -69,7 +69,7 @@ function createClusterCheck({ ports, trial }: TrialGateContext, document: Docume
     bootedAtMs = Math.min(bootedAtMs, computeBootTimeMs(host.clock));
     if (before.pods === undefined && before.waitingPods && before.notReady === undefined && now.pods) {
       const requestedAtMs = state.operations.get(trial.operation)?.createdAtMs ?? bootedAtMs;
-      before = { ...before, pods: inferPodExpectations(now.pods, before.waitingPods, requestedAtMs) };
+      before = { ...before, pods: inferPodExpectations(now.pods, before.waitingPods, requestedAtMs, bootedAtMs) };
     }
     return findKubernetesRegressions(before, now, bootedAtMs);
   };

@@ -123,8 +123,21 @@ describe("with a record from an older release", () => {
     ["a pod with many restarts may crash", pod("a-1", { ...CRASHES, restartCount: 40 }), [], 0],
     ["a pod with many restarts must start", pod("a-1", { ...STUCK, restartCount: 40 }), [], 1],
   ])("%s", (_name, now, waitingPods, count) => {
-    expect(findPodRegressions(inferPodExpectations([now], waitingPods, UPGRADE_START_MS), [now], BOOT_MS)).toHaveLength(
-      count,
-    );
+    expect(
+      findPodRegressions(inferPodExpectations([now], waitingPods, UPGRADE_START_MS, BOOT_MS), [now], BOOT_MS),
+    ).toHaveLength(count);
+  });
+
+  test.each([
+    [1, "ready"],
+    [2, "started"],
+  ])("a pod with %d earlier restarts must be %s, whether or not it has already restarted", (restartCount, expected) => {
+    for (const container of [
+      { ...STUCK, restartCount },
+      { ...CRASHES, restartCount: restartCount + 1 },
+    ])
+      expect(inferPodExpectations([pod("a-1", container)], [], UPGRADE_START_MS, BOOT_MS)).toMatchObject([
+        { expected },
+      ]);
   });
 });
