@@ -8,7 +8,7 @@ import type { ContainerLab } from "../../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 import { until } from "../../../sandbox/until.ts";
 
-export function registerKeepClaimCase({ operator }: ContainerLab, node: ContainerNode, number: number): void {
+export function registerKeepClaimCase({ operator, k0s }: ContainerLab, node: ContainerNode, number: number): void {
   const { name } = node;
   const statusAs = async (user: string): Promise<number> =>
     (await operator.cctl(["status", name, "--dir", user])).exitCode;
@@ -30,7 +30,11 @@ export function registerKeepClaimCase({ operator }: ContainerLab, node: Containe
       bootstrapped: false,
       management: before?.management,
     });
-    expect(await node.shell.must("ls -A /var/lib/k0s; find /etc/corium /var/lib/corium -name config.yaml")).toBe("");
+    // The lab links its image bundle into this directory again at every boot.
+    expect(await node.shell.must("find /var/lib/k0s -mindepth 1 -printf '%P\\n'")).toBe(
+      k0s.images === undefined ? "" : "images\nimages/preloaded.tar",
+    );
+    expect(await node.shell.must("find /etc/corium /var/lib/corium -name config.yaml")).toBe("");
 
     const controller = { name, number, role: "controller" } as const;
     writeFileSync(join(operator.directory, "controller.yaml"), renderTestNodeDocument(controller, [controller]));
