@@ -8,6 +8,7 @@ import { bootContainerCluster, FIRST_BOOT_TIMEOUT_MS } from "../../../sandbox/co
 import type { ContainerLab } from "../../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 import { waitForKubernetesApi } from "../ha-cluster/fleet.ts";
+import { eventually } from "../harness/eventually.ts";
 
 const LIST_STAGED_FILES =
   "find /var/lib/k0s /var/corium /run/corium -maxdepth 2 -name '*-staging' -o -path '*/restore/*'";
@@ -57,12 +58,20 @@ export function registerSqliteBackupCase(lab: ContainerLab, node: ContainerNode)
   test("a backup of sqlite is restored, and leaves nothing staged", () => expectBackupRestored(lab, node));
 }
 
+/** No pod can run without a worker, and a restore excuses only the workloads that its backup lists as not running. */
+const waitForSystemPodsCreated = (node: ContainerNode): Promise<boolean> =>
+  eventually("k0s to create its pods", async () => {
+    const pods = await node.kubectl(["get", "pods", "--namespace=kube-system"]);
+    return ["coredns", "metrics-server"].every((name) => pods.includes(name));
+  });
+
 /** These cases boot a controller of their own, because the role `single` has no etcd. */
 export function registerEtcdBackupCases(lab: ContainerLab): void {
   let node: ContainerNode;
 
   test("a backup of etcd is restored, and leaves nothing staged", async () => {
     [node] = (await bootContainerCluster(lab, [{ name: "etcd", number: 12, role: "controller" }])) as [ContainerNode];
+    if (lab.k0s.isReal) await waitForSystemPodsCreated(node);
     await expectBackupRestored(lab, node);
   });
 
