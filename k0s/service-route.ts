@@ -10,7 +10,7 @@ import { valueAt } from "./merge.ts";
 const ROUTE_MTU = 1280;
 
 /**
- * Returns the command that adds the route, or undefined if the node has no kube-proxy or no IPv4 service range. The kernel
+ * Returns the command that adds the route, or undefined if the node runs no pods or has no IPv4 service range. The kernel
  * consults the table `default` only when no other route matches. The global scope keeps 127.0.0.1 from being the source.
  */
 export function buildServiceRouteArgv({ role, k0s, network }: Document): readonly string[] | undefined {
