@@ -42,6 +42,11 @@ const node: NodeAnswer = {
 };
 
 describe("status text", () => {
+  test("shows the version once if the system's name includes it", () => {
+    const text = formatNodeStatus({ ...node, os: { ...node.os, name: "Corium 0.1.0" } }, plainColorizer);
+    expect(text).toContain("system       Corium 0.1.0, kernel 6.12.1, slot A\n");
+  });
+
   test("formats a healthy node", () => {
     expect(formatNodeStatus(node, plainColorizer)).toBe(`node         node1, single, cluster shop, in-service
 health       healthy, up 2h1m

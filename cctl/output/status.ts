@@ -97,7 +97,7 @@ export function buildStatusRows(
     "system",
     escapeControlChars(name),
     `kernel ${escapeControlChars(kernel)}`,
-    escapeControlChars(booted.version),
+    !name.endsWith(` ${booted.version}`) && escapeControlChars(booted.version),
     booted.variant !== undefined && `variant ${escapeControlChars(booted.variant)}`,
     slot(booted.slot),
   );
