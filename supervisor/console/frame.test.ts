@@ -42,6 +42,15 @@ const node = (changes: Partial<NodeAnswer> = {}): NodeAnswer => ({
 });
 
 describe("status screen", () => {
+  test("calls an encrypted node healthy only once it is in service, and shows a failed check at any time", () => {
+    const healthLines = (changes: Partial<NodeAnswer>) =>
+      renderStatusLines(view({ isKeyRequired: true, node: node(changes) })).filter((line) => /^health:/.test(line));
+    expect(healthLines({})).toEqual(["health: healthy"]);
+    for (const phase of ["live", "maintenance", "provisioning"] as const) expect(healthLines({ phase })).toEqual([]);
+    const health = { verdict: "degraded", uptimeSeconds: 1, checks: [{ name: "bootstrap", ok: false }] } as const;
+    expect(healthLines({ phase: "provisioning", health })).toEqual(["health: degraded (bootstrap)"]);
+  });
+
   test("during a trial boot, shows the fallback release, the target, the newest failure and the current wait", () => {
     const release = (version: string) => ({ version, digest: "0123456789abcdef", k0sVersion: "v1.36.3+k0s.2" });
     const noUpgrade = { running: release("1.0.0"), failed: [], snapshots: [] };

@@ -50,13 +50,11 @@ export const renderStatusLines = (view: ConsoleView): readonly string[] =>
 function renderPublicStatusLines(view: ConsoleView): readonly string[] {
   const { node, bootstrap, enrollment } = view;
   const addresses = view.addresses.filter(({ link }) => node?.overlay.some(({ name }) => name === link) !== true);
-  const failedChecks = (node?.health.checks ?? []).filter(({ ok }) => !ok).map(({ name }) => name);
-  const failing = failedChecks.length === 0 ? "" : ` (${failedChecks.join(", ")})`;
   const isUnclaimed = enrollment !== undefined && node?.management.claimedBy === undefined;
   return [
     ...renderIdentity({ ...view, addresses }, []),
     ...renderDiskMove(view),
-    ...(node === undefined ? [] : [`health: ${node.health.verdict}${failing}`]),
+    ...renderHealth(node),
     ...(bootstrap === undefined || bootstrap.state === "done" ? [] : [`first boot: ${bootstrap.state}`]),
     ...(isClockWrong(view) ? ["clock: wrong; press s to set it"] : []),
     ...(node?.operation === undefined ? [] : [`operation: ${node.operation.kind}`]),
@@ -68,6 +66,15 @@ function renderPublicStatusLines(view: ConsoleView): readonly string[] {
     ...(view.boot?.problems ?? []).map((problem) => `problem: ${problem}`),
     ...renderFingerprint(view),
   ].map(toPrintableAscii);
+}
+
+/** Until a node is provisioned, most checks have not run, so it is not called healthy. */
+function renderHealth(node: NodeAnswer | undefined): readonly string[] {
+  if (node === undefined) return [];
+  const { verdict, checks } = node.health;
+  if (verdict === "healthy") return isProvisioned(node) ? ["health: healthy"] : [];
+  const failed = checks.filter(({ ok }) => !ok).map(({ name }) => name);
+  return [`health: ${verdict} (${failed.join(", ")})`];
 }
 
 /** Renders the whole status with the most important lines first, because a screen cuts off the rest. */
