@@ -119,7 +119,9 @@ async function leave(
   if (!noted.ok) return noted;
   report(`waiting for member ${step.member} to leave etcd`);
   const result = await removeEtcdMember(host);
-  if (result.exitCode === 0) return ok(undefined);
+  // etcd stops as soon as it has removed itself, sometimes before it has responded. If it stopped for another reason,
+  // k0s restarts it, and the check after this step finds the member.
+  if (result.exitCode === 0 || result.stderr.includes("etcdserver: server stopped")) return ok(undefined);
   return fail("leave", `k0s etcd leave: ${describeK0sFailure(result)}`);
 }
 

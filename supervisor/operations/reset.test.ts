@@ -207,6 +207,20 @@ describe("a reset", () => {
     expect(attempts).toBeGreaterThan(2);
   });
 
+  test.each([
+    ["continues without a reboot if etcd stops before it confirms that the member has left", true, 0],
+    ["erases nothing if etcd stops during the request to leave, and returns with the member", false, 1],
+  ])("%s", async (_, hasLeft, exitStatus) => {
+    let isStopped = false;
+    const k0s = {
+      "etcd leave": () => ((isStopped = hasLeft), k0sError("etcdserver: server stopped")),
+      "etcd member-list": () => (isStopped ? k0sError("context deadline exceeded") : undefined),
+    };
+    const { run, state } = await setUpReset({ role: "controller+worker", k0s });
+    expect(await run()).toBe(exitStatus);
+    expect(state.baseline.get() === undefined).toBe(hasLeft);
+  });
+
   test("that fails to leave etcd uncordons the node, fails the operation and erases nothing", async () => {
     const k0s = { "etcd leave": k0sError("no leader") };
     const failing = await setUpReset({ role: "controller+worker", k0s });

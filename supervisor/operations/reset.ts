@@ -178,7 +178,9 @@ class Reset {
       const isK0sUp = unit.ok && isUnitActiveOrStarting(unit.value);
       if (!isK0sUp || host.clock.monotonicMs() > deadlineMs) {
         if (isLeaving !== true) return membership;
-        this.#warn("etcd did not confirm the request to remove this node: check with `kubectl get etcdmember`");
+        this.#warn(
+          "etcd did not confirm the request to remove this node; `cctl status` on another controller shows if it is still a member",
+        );
         return ok({ kind: "gone" });
       }
       this.#run?.report(`waiting for etcd to respond: ${membership.value.reason}`);
