@@ -78,7 +78,10 @@ step("a controller joins although an interrupted join left an etcd database", as
 
 step("a controller in service that runs its own cluster reports it", async () => {
   const node = fleet.node("n13");
-  await eventually("n13 to leave etcd", () => node.shell.must("k0s etcd leave && echo left"));
+  // A member that removes itself may stop before it responds, and a second request to it would never return.
+  await eventually("n11 to remove n13 from etcd", () =>
+    fleet.node("n11").shell.must(`k0s etcd leave --peer-address ${node.address} && echo removed`),
+  );
   await node.shell.must(`systemctl stop k0scontroller; ${EMPTY_DATABASE_SCRIPT}`, FIRST_BOOT_TIMEOUT_MS);
   await node.reboot();
   const { health } = await eventually("n13 to report the split", async () => {
