@@ -19,6 +19,7 @@ import {
 } from "../../sandbox/container/cluster.ts";
 import { type ContainerLab, createContainerTestLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
+import { eventually } from "./harness/eventually.ts";
 import { listClusterObjects } from "./harness/objects.ts";
 import { fetchWebServerPage, NEEDS_REAL_PODS, renderVolumeChart, renderWebServerManifest } from "./harness/workload.ts";
 
@@ -258,7 +259,10 @@ describe("an HA cluster", () => {
     const [first] = nodes as [ContainerNode];
     await until("all Nodes are Ready", async () => (await listReadyNodes(first)).length === members.length, SLOW_POLL);
     // The restore plan lists these objects and deletes them, so that the old controllers can rejoin.
-    objects = (await backUp(first)).filter((object) => !/^(?:Node|CSINode|EtcdMember) c\d /.test(object));
+    const deleted = /^(?:Node|CSINode|EtcdMember) c\d /;
+    // That can leave only the worker's Node for a moment. k0s then deletes this budget, and creates a new one later.
+    const dnsBudget = "PodDisruptionBudget kube-system/coredns ";
+    objects = (await backUp(first)).filter((object) => !deleted.test(object) && !object.startsWith(dnsBudget));
     revision = await readRevision(first);
     await Promise.all(nodes.slice(0, controllers.length).map((node) => node.cut()));
   });
@@ -275,6 +279,8 @@ describe("an HA cluster", () => {
     write("spare.yaml", documentFor(member));
     printed = await restoreToEnd(spare.name, "--config", "spare.yaml");
     await expectRestored(spare, objects, [spare.name, "w1"]);
+    if (lab.k0s.isReal)
+      await eventually("CoreDNS to have its budget", () => spare.kubectl(["get", "pdb/coredns", "-n", "kube-system"]));
     const previous = revision;
     revision = await readRevision(spare);
     expect(revision).toBeGreaterThan(previous + MANY_WRITES);
