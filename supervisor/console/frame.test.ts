@@ -44,7 +44,9 @@ const node = (changes: Partial<NodeAnswer> = {}): NodeAnswer => ({
 describe("status screen", () => {
   test("calls an encrypted node healthy only once it is in service, and shows a failed check at any time", () => {
     const healthLines = (changes: Partial<NodeAnswer>) =>
-      renderStatusLines(view({ isKeyRequired: true, node: node(changes) })).filter((line) => /^health:/.test(line));
+      renderStatusLines(view({ isKeyRequired: true, node: node(changes) })).filter((line) =>
+        line.startsWith("health:"),
+      );
     expect(healthLines({})).toEqual(["health: healthy"]);
     for (const phase of ["live", "maintenance", "provisioning"] as const) expect(healthLines({ phase })).toEqual([]);
     const health = { verdict: "degraded", uptimeSeconds: 1, checks: [{ name: "bootstrap", ok: false }] } as const;
