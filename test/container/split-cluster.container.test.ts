@@ -17,7 +17,7 @@ const step = createTestSequence(FIRST_BOOT_TIMEOUT_MS);
 const controllers = ["n11", "n13"] as const;
 const MAY_START = "/usr/lib/corium/may-start";
 const EMPTY_DATABASE_SCRIPT =
-  "rm -rf /var/lib/k0s/etcd/member; install -D -m 600 /dev/null /var/lib/k0s/etcd/member/snap/db";
+  "rm -rf /var/lib/k0s/etcd/*; install -D -m 600 /dev/null /var/lib/k0s/etcd/member/snap/db";
 const SHARED_KEYS = "ca.crt ca.key sa.key sa.pub etcd/ca.crt etcd/ca.key";
 
 /**
