@@ -260,7 +260,8 @@ describe("an HA cluster", () => {
     await until("all Nodes are Ready", async () => (await listReadyNodes(first)).length === members.length, SLOW_POLL);
     // The restore plan lists these objects and deletes them, so that the old controllers can rejoin.
     const deleted = /^(?:Node|CSINode|EtcdMember) c\d /;
-    // That can leave only the worker's Node for a moment. k0s then deletes this budget, and creates a new one later.
+    // Until the new controller registers its Node, k0s may count only the worker. It then deletes CoreDNS's
+    // PodDisruptionBudget, and later creates it again with a new UID.
     const dnsBudget = "PodDisruptionBudget kube-system/coredns ";
     objects = (await backUp(first)).filter((object) => !deleted.test(object) && !object.startsWith(dnsBudget));
     revision = await readRevision(first);
