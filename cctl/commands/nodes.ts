@@ -1,4 +1,5 @@
 /** Commands that list, rename and forget the nodes in the local cctl store. They never change a node. */
+import { describeHealth } from "../../api/messages/health.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
@@ -84,8 +85,8 @@ function rowOf({ pinned, status }: NodeStatusResult): readonly string[] {
   const identity = [pinned?.name ?? "-", pinned?.address ?? "-"];
   if (!status.ok)
     return [...identity, "-", "-", "-", "-", "-", HEALTH_LABEL_BY_ERROR.get(status.error.code) ?? "unknown"];
-  const { role = "-", cluster = "-", phase, os, config, health } = status.value.node;
-  return [...identity, role, cluster, phase, os.booted.version, config.state, health.verdict];
+  const { role = "-", cluster = "-", phase, os, config } = status.value.node;
+  return [...identity, role, cluster, phase, os.booted.version, config.state, describeHealth(status.value.node)];
 }
 
 function printNodeTable(

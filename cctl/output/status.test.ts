@@ -63,6 +63,12 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
 `);
   });
 
+  test.each(["live", "maintenance", "provisioning"] as const)("does not call a node healthy in phase %s", (phase) => {
+    expect(formatNodeStatus({ ...node, phase }, plainColorizer)).toContain("health       pending, up 2h1m\n");
+    const health = { ...node.health, verdict: "degraded", checks: [{ name: "bootstrap", ok: false }] } as const;
+    expect(formatNodeStatus({ ...node, phase, health }, plainColorizer)).toContain("health       degraded");
+  });
+
   test("shows a node on its first start as starting, and as degraded if another check fails", () => {
     const message = "starting for the first time: waiting for the network plugin";
     const starting = {

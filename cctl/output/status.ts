@@ -21,6 +21,7 @@ import { formatResourceUsageRows } from "./usage.ts";
 import { formatRaidMemberCount } from "../../raid/report.ts";
 import { describeDatastore } from "../../api/messages/datastore.ts";
 import { describeEtcdQuorum } from "../../api/messages/etcd-health.ts";
+import { describeHealth } from "../../api/messages/health.ts";
 import { formatKernelArgsLines, formatReleaseLines } from "../../api/messages/upgrade-lines.ts";
 
 const formatRows = (rows: readonly LabeledRow[]): string => formatColumns(rows, { width: 13 });
@@ -305,10 +306,11 @@ function formatNodeReadiness(
 }
 
 function formatVerdict(node: NodeAnswer, paint: Colorizer): string {
-  const colours = { healthy: "green", degraded: "yellow", unhealthy: "red" } as const;
+  const colours = { healthy: "green", pending: "yellow", degraded: "yellow", unhealthy: "red" } as const;
   const failed = node.health.checks.filter(({ ok }) => !ok);
   const isStarting = node.kubernetes?.nodeStarting === true && failed.every(({ name }) => name === "node");
-  return paint(isStarting ? "starting" : node.health.verdict, colours[node.health.verdict]);
+  const health = describeHealth(node);
+  return paint(isStarting ? "starting" : health, colours[health]);
 }
 
 function slot(name: string | undefined): string | undefined {

@@ -48,7 +48,8 @@ describe("status screen", () => {
         line.startsWith("health:"),
       );
     expect(healthLines({})).toEqual(["health: healthy"]);
-    for (const phase of ["live", "maintenance", "provisioning"] as const) expect(healthLines({ phase })).toEqual([]);
+    for (const phase of ["live", "maintenance", "provisioning"] as const)
+      expect(healthLines({ phase })).toEqual(["health: pending"]);
     const health = { verdict: "degraded", uptimeSeconds: 1, checks: [{ name: "bootstrap", ok: false }] } as const;
     expect(healthLines({ phase: "provisioning", health })).toEqual(["health: degraded (bootstrap)"]);
   });

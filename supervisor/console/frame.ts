@@ -8,6 +8,7 @@ import { WRONG_CLOCK_MESSAGE_PREFIX } from "../../provision/first-boot/clock.ts"
 import { formatMovedDiskBlockReason, MOVED_OR_CLONED_DISK_HINT } from "../node/machine-change-hold.ts";
 import type { ConsoleView } from "./model.ts";
 import { formatWarningLine } from "../node/bootstrap-status.ts";
+import { describeHealth, isProvisioned } from "../../api/messages/health.ts";
 import { formatReleaseLines } from "../../api/messages/upgrade-lines.ts";
 import { DATASTORE_ALARM_CHECK_NAME, DATASTORE_SIZE_CHECK_NAME } from "../../api/messages/datastore.ts";
 import { PRESSURE_CHECK_NAME, SPACE_CHECK_PREFIX } from "../../api/space.ts";
@@ -68,13 +69,10 @@ function renderPublicStatusLines(view: ConsoleView): readonly string[] {
   ].map(toPrintableAscii);
 }
 
-/** Until a node is provisioned, most checks have not run, so it is not called healthy. */
 function renderHealth(node: NodeAnswer | undefined): readonly string[] {
   if (node === undefined) return [];
-  const { verdict, checks } = node.health;
-  if (verdict === "healthy") return isProvisioned(node) ? ["health: healthy"] : [];
-  const failed = checks.filter(({ ok }) => !ok).map(({ name }) => name);
-  return [`health: ${verdict} (${failed.join(", ")})`];
+  const failed = node.health.checks.filter(({ ok }) => !ok).map(({ name }) => name);
+  return [`health: ${describeHealth(node)}${failed.length === 0 ? "" : ` (${failed.join(", ")})`}`];
 }
 
 /** Renders the whole status with the most important lines first, because a screen cuts off the rest. */
@@ -107,9 +105,6 @@ export function renderFullStatusLines(view: ConsoleView): readonly string[] {
  * Until a node is provisioned, the things its document declares have not been created, so they must not be reported as
  * missing.
  */
-const isProvisioned = (node: NodeAnswer | undefined): boolean =>
-  node?.phase === "in-service" || node?.phase === "degraded";
-
 /** Renders the status for a fixed-size screen: wrapped, truncated, and with the key help on the last line. */
 export function renderStatusScreen(
   view: ConsoleView,
