@@ -10,9 +10,10 @@ test("the monotonic clock counts from boot, not from the start of the process", 
 
 test("a sleep ends early when it is aborted", async () => {
   const stop = new AbortController();
-  const before = realClock.monotonicMs();
-  setTimeout(() => stop.abort(), 20);
-  await realClock.sleep(10_000, stop.signal);
-  await realClock.sleep(10_000, stop.signal);
-  expect(realClock.monotonicMs() - before).toBeLessThan(2_000);
+  const hasEnded = (sleep: Promise<void>) => Promise.race([sleep.then(() => true), Bun.sleep(1).then(() => false)]);
+  const sleep = realClock.sleep(3_600_000, stop.signal);
+  expect(await hasEnded(sleep)).toBe(false);
+  stop.abort();
+  expect(await hasEnded(sleep)).toBe(true);
+  expect(await hasEnded(realClock.sleep(3_600_000, stop.signal))).toBe(true);
 });
