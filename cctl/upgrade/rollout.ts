@@ -56,10 +56,19 @@ export async function runUpgradeRollout(
   const record = createChangeRecord();
   for (const { node, outcome } of rows) record.set({ label: node }, "", labels[outcome]);
   const details = record.format({ keepsOrder: true });
-  const hint = "run the same command again to resume; finished nodes are skipped";
+  const hasRolledBack = rows.some(({ outcome }) => outcome === "back");
+  const nextStep = hasRolledBack ? describeRetry(options) : "run the same command again to resume";
+  const hint = `${nextStep}; finished nodes are skipped`;
   return err(
     appError(result.error.code, "the upgrade stopped before it finished", { cause: result.error, details, hint }),
   );
+}
+
+/** A node that rolled back accepts the same release again only from a bundle, and only with --retry-failed. */
+function describeRetry({ way, bundle }: UpgradeCommandOptions): string {
+  const retry = "fix the cause, then run the command again";
+  if (way !== "apply") return retry;
+  return `${retry} with ${bundle === undefined ? "the bundle and " : ""}--retry-failed`;
 }
 
 const CONFIRMATION_VERBS: Readonly<Record<UpgradeCommandOptions["way"], string>> = {

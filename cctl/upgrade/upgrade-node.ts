@@ -68,7 +68,10 @@ export async function trialBootRelease(
   const tried = await startAndFollowUpgradeOperation(context, client, request, upgradeUnreachableTimeoutMs(options));
   if (!tried.ok && tried.error.code === "rolled-back") {
     const previous = isSameRelease ? "its previous kernel arguments" : describeRelease(plan.from);
-    return fail("rolled-back", `${client.label} rolled back to ${previous}`, { cause: tried.error });
+    return fail("rolled-back", `${client.label} rolled back to ${previous}`, {
+      cause: tried.error,
+      hint: `to see the log of the trial boot, run cctl logs ${client.name} --unit corium-trial`,
+    });
   }
   if (!tried.ok) return tried;
   const status = await fetchUpgradeStatus(client);

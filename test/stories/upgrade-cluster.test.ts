@@ -97,6 +97,7 @@ test("stops at the first failure and reports each node, and a rerun skips finish
   expect(result.err).toContain(
     "  c1: not changed\n  c2: done\n  c3: failed and rolled back to the old release\n  w1: not changed\n",
   );
+  expect(result.err).toContain("hint: fix the cause, then run the command again with --retry-failed;");
   expect([result.status, touched(), cordoned(), holder()]).toEqual([1, ["c2", "c3"], [], ""]);
 
   duringReboot = {};
@@ -106,6 +107,14 @@ test("stops at the first failure and reports each node, and a rerun skips finish
   const again = await cctl("upgrade c1 c2 c3 w1 FILE --yes --retry-failed -o json");
   const outcomes = (JSON.parse(again.out) as { outcome: string }[]).map(({ outcome }) => outcome);
   expect(outcomes).toEqual(["good", "unchanged", "good", "good"]);
+});
+
+test("after a staged release rolls back, the hint asks for the bundle, and following it finishes the upgrade", async () => {
+  await cctl("upgrade c1 c2 c3 FILE --stage-only --yes");
+  duringReboot.c3 = () => "k0s did not answer";
+  expect((await cctl("upgrade c1 c2 c3 --yes")).err).toContain("again with the bundle and --retry-failed;");
+  duringReboot = {};
+  expect((await cctl("upgrade c1 c2 c3 FILE --yes --retry-failed")).status).toBe(0);
 });
 
 test("a release staged on all nodes can be started without the bundle, even after a partial run", async () => {

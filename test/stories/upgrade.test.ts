@@ -85,7 +85,9 @@ target       1.1.0 (bbbbbbbb), k0s v1.36.3+k0s.2, staged
 test("reports why a node rolled back, and retries that release only with --retry-failed", async () => {
   slots.onTrial = () => "k0s did not answer";
   const result = await cctl("upgrade n1 FILE --yes -o json");
-  expect(result.err).toMatch(/^cctl: n1 rolled back to 1.0.0 \(aaaaaaaa\): .*k0s did not answer\n$/);
+  expect(result.err).toMatch(
+    /^cctl: n1 rolled back to 1.0.0 \(aaaaaaaa\): .*k0s did not answer\n {2}hint: .* cctl logs n1 --unit corium-trial\n$/,
+  );
   expect(JSON.parse(result.out)).toMatchObject([{ outcome: "back", plan: { to: NEW_STORY_RELEASE } }]);
   expect(result.status).toBe(1);
   slots.onTrial = () => undefined;
