@@ -1,7 +1,10 @@
 /** Describes a node's overall health in the same way for cctl and for the console. */
 import type { NodeAnswer } from "../node.ts";
 
-/** Reports whether the node has finished its first boot. */
+/**
+ * Until a node is provisioned, the things its document declares have not been created, so they must not be reported as
+ * missing.
+ */
 export const isProvisioned = (node: NodeAnswer | undefined): boolean =>
   node?.phase === "in-service" || node?.phase === "degraded";
 

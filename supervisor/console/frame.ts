@@ -101,10 +101,6 @@ export function renderFullStatusLines(view: ConsoleView): readonly string[] {
   ].map(toPrintableAscii);
 }
 
-/**
- * Until a node is provisioned, the things its document declares have not been created, so they must not be reported as
- * missing.
- */
 /** Renders the status for a fixed-size screen: wrapped, truncated, and with the key help on the last line. */
 export function renderStatusScreen(
   view: ConsoleView,
