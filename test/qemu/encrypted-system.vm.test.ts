@@ -129,8 +129,13 @@ step("a reset replaces both volumes, and the next owner gets a new recovery key"
   const { vm } = node;
   const { machineID } = await node.waitInService();
   const readVolumeKeyDigests = async (): Promise<string[]> => {
-    const dumps = await node.run("for n in 7 8; do cryptsetup luksDump --dump-json-metadata /dev/vda$n; done");
-    return [...dumps.matchAll(/"digest":\s*"([^"]+)"/g)].map(([, digest]) => digest ?? "");
+    const found: string[] = [];
+    for (const device of ["/dev/vda7", "/dev/vda8"]) {
+      const dump = await node.run(`cryptsetup luksDump --dump-json-metadata ${device}`);
+      const { digests } = JSON.parse(dump) as { digests: Record<string, { digest: string }> };
+      found.push(...Object.values(digests).map(({ digest }) => digest));
+    }
+    return found;
   };
   const [oldKey, oldDigests] = [readKey(), await readVolumeKeyDigests()];
   vm.console.skip();
