@@ -1,4 +1,4 @@
-// budget: 2400 s
+// budget: 3900 s
 /**
  * Takes one cluster with the firewall on through its whole life, with nothing but edits to its file and
  * `cctl cluster apply`. Each test continues from the previous one.

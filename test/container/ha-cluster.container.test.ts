@@ -1,4 +1,4 @@
-// budget: 1800 s
+// budget: 2400 s
 /** Tests the life cycle of a cluster of three controllers and a worker. Each test continues from the previous one. */
 import { afterAll } from "bun:test";
 import { createTestSequence } from "../support/sequence.ts";

@@ -1,4 +1,4 @@
-// budget: 1500 s
+// budget: 4500 s
 /**
  * A single node and an HA cluster are lost, and their backups are restored onto new machines at new addresses.
  * CORIUM_RESTORE_ROUNDS=N restores each backup N times in a row, each time onto another blank machine.

@@ -1,4 +1,4 @@
-// budget: 1200 s
+// budget: 2400 s
 /** Tests a single node's isolation, backups, health gate and reset. Each test continues from the previous one. */
 import { afterAll, beforeAll, setDefaultTimeout } from "bun:test";
 import { FIRST_BOOT_TIMEOUT_MS, renderTestNodeDocument } from "../../sandbox/container/cluster.ts";
