@@ -50,15 +50,22 @@ export async function checkInstallStepByMounting(
   return ok(result.ok && result.value ? "done" : "todo");
 }
 
+/** Waits longer than udev's three-minute limit for one event, so that a slow machine does not fail the installation. */
+function waitForUdev(host: Host): Promise<Result<void, AppError>> {
+  return runOrFail(host, ["udevadm", "settle", "--timeout=200"], { timeoutMs: 4 * ONE_MINUTE_MS });
+}
+
 /** Flushes a device and waits for udev, because the by-partuuid links exist only after udev has seen the new table. */
 export async function flushAndSettleDevice(host: Host, path: string): Promise<Result<void, AppError>> {
-  for (const argv of [
-    ["blockdev", "--flushbufs", path],
-    // Wait longer than udev's three-minute limit for one event, so that a slow machine does not fail the installation.
-    ["udevadm", "settle", "--timeout=200"],
-  ]) {
-    const result = await runOrFail(host, argv, { timeoutMs: 4 * ONE_MINUTE_MS });
-    if (!result.ok) return result;
-  }
-  return ok(undefined);
+  const flushed = await runOrFail(host, ["blockdev", "--flushbufs", path], { timeoutMs: 4 * ONE_MINUTE_MS });
+  return flushed.ok ? waitForUdev(host) : flushed;
+}
+
+/**
+ * Waits for the links of an array that mdadm has just started, and flushes it. mdadm itself waits only a few seconds
+ * for udev, and then succeeds without them.
+ */
+export async function settleStartedArray(host: Host, name: string): Promise<Result<void, AppError>> {
+  const settled = await waitForUdev(host);
+  return settled.ok ? flushAndSettleDevice(host, `/dev/md/${name}`) : settled;
 }

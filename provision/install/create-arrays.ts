@@ -11,7 +11,7 @@ import type { InstallerCreateArraysStep, SystemArray } from "./model.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import { parseMdadmDetailExport, parseMemberArrayUuid } from "../../raid/parse.ts";
 import { ok } from "../../lib/core/result.ts";
-import { partitionPathByUuid, flushAndSettleDevice } from "./block-tools.ts";
+import { partitionPathByUuid, settleStartedArray } from "./block-tools.ts";
 
 export const systemArraysExecutor: StepExecutor<InstallerCreateArraysStep> = {
   argv: ({ arrays }) => arrays.flatMap((array) => createArrayCommands(array)),
@@ -80,13 +80,12 @@ async function createArrays(
     if (await isRunning(host, array)) continue;
     report(`creating array ${array.name}`);
     const members = await Promise.all(array.members.map((member) => isMember(host, member, array.uuid)));
-    const path = `/dev/md/${array.name}`;
     const commands = members.every(Boolean) ? [assembleSystemArrayArgv(array)] : createArrayCommands(array);
     for (const argv of commands) {
       const result = await runOrFail(host, argv, { timeoutMs: 5 * ONE_MINUTE_MS });
       if (!result.ok) return result;
     }
-    const settled = await flushAndSettleDevice(host, path);
+    const settled = await settleStartedArray(host, array.name);
     if (!settled.ok) return settled;
   }
   return ok(undefined);

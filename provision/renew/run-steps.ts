@@ -9,7 +9,7 @@ import { ok } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../../lib/core/step.ts";
 import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
-import { partitionPathByUuid, flushAndSettleDevice } from "../install/block-tools.ts";
+import { partitionPathByUuid, flushAndSettleDevice, settleStartedArray } from "../install/block-tools.ts";
 import { assembleSystemArrayArgv } from "../install/create-arrays.ts";
 import type { SystemArray } from "../install/model.ts";
 import { bootloaderFilesDirectory } from "../install/run-steps.ts";
@@ -96,7 +96,7 @@ async function startArrays(host: Host, arrays: readonly SystemArray[]): Promise<
     const started = await runOrFail(host, [...assembleSystemArrayArgv(array), "--run"], {
       timeoutMs: 5 * ONE_MINUTE_MS,
     });
-    const settled = started.ok ? await flushAndSettleDevice(host, `/dev/md/${array.name}`) : started;
+    const settled = started.ok ? await settleStartedArray(host, array.name) : started;
     if (!settled.ok) return settled;
   }
   return ok(undefined);
