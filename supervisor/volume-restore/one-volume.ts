@@ -73,7 +73,7 @@ async function findTarget(ports: Ports, document: Document, wanted: string): Pro
   if (found !== undefined) return ok(found);
   return fail(
     "unknown-volume",
-    `${wanted} is neither a claim with a volume on this node nor in backup.volumes.directories`,
+    `${wanted} is neither a claim with a directory on this node nor in backup.volumes.directories`,
     {
       details: [...own.value, ...missing].map(({ name }) => `found: ${name}`),
       hint: "create a deleted claim again and run its pod once; if only the directory is lost, pass the PersistentVolume's path",
