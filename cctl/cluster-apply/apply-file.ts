@@ -110,7 +110,12 @@ async function planAndApply(
   if (context.output === "text") {
     const record = changes.isEmpty() ? [] : changes.format().map((line) => `  ${escapeControlChars(line)}\n`);
     print(
-      [formatResult(plan, outcome), ...record, formatLeftAlone(plan), formatNextSteps(options, kubeconfig)].join(""),
+      [
+        formatResult(plan, outcome, verified.value),
+        ...record,
+        formatLeftAlone(plan),
+        formatNextSteps(options, kubeconfig),
+      ].join(""),
     );
   }
   printJson(outcome, { kubeconfig, changes: changes.list(), ...(plan.cluster.hub && { peers }) });

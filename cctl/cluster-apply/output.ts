@@ -210,15 +210,21 @@ export const formatLeftAlone = (plan: ClusterPlan): string =>
     .join("");
 
 /** A dry run has not checked the machines' health, so it does not speak of it. */
-export function formatResult(plan: ClusterPlan, outcome: "planned" | "unchanged" | "applied"): string {
+export function formatResult(
+  plan: ClusterPlan,
+  outcome: "planned" | "unchanged" | "applied",
+  degraded: readonly string[] = [],
+): string {
   const count = plan.machines.length;
   const other = listSkippedMachines(plan).length === 0 ? "" : "other ";
-  const state = outcome === "planned" ? "in service" : "in service, healthy,";
+  const state = outcome === "planned" || degraded.length > 0 ? "in service" : "in service, healthy,";
+  const exception =
+    degraded.length === 0 ? "" : `, but ${degraded.join(", ")} ${degraded.length === 1 ? "is" : "are"} degraded`;
   const machines =
     count === 1
       ? `${other === "" ? "its" : "the other"} machine is ${state} and matches`
       : `${count === 2 ? "both" : `all ${count}`} ${other}machines are ${state} and match`;
-  return `cluster ${escapeControlChars(plan.cluster.name)}: ${outcome === "applied" ? "applied" : "no change"}; ${machines} the file\n`;
+  return `cluster ${escapeControlChars(plan.cluster.name)}: ${outcome === "applied" ? "applied" : "no change"}; ${machines} the file${escapeControlChars(exception)}\n`;
 }
 
 /** The hub is known to have the right peers only if every machine responded through it, and none has left. */

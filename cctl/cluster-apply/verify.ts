@@ -14,13 +14,19 @@ import { type ApplySession, findCurrentClient, interruptedFailure } from "./sess
 const SETTLE_TIMEOUT_MS = 10 * 60_000;
 const POLLING = { intervalMs: 1_000, maxIntervalMs: 15_000 };
 
-export async function verifyMachines(session: ApplySession, plan: ClusterPlan): Promise<Result<void, AppError>> {
+/** Returns the labels of the machines that are degraded for reasons that do not fail the run. */
+export async function verifyMachines(
+  session: ApplySession,
+  plan: ClusterPlan,
+): Promise<Result<readonly string[], AppError>> {
   const { context, changes, report, initialStatuses, request, waitMs } = session;
   const documents = plan.machines.map(({ document }) => document);
   // Without a worker, or before the operator has installed a CNI, waiting for an add-on's pods would be in vain.
   const canRunPods =
     documents.some(({ role }) => role !== "controller") && documents.every((one) => !usesCni(one, "custom"));
+  const verdicts = new Map<string, NodeAnswer["health"]["verdict"]>();
   const evaluate = ({ label, document }: PlannedMachine, status: NodeAnswer): HealthEvaluation => {
+    verdicts.set(label, status.health.verdict);
     const before = initialStatuses.get(label);
     const { problems, warnings } = evaluateMachineHealth(status, { before, document, skip: request.skip });
     const isNew = before?.bootstrapped !== true;
@@ -52,7 +58,8 @@ export async function verifyMachines(session: ApplySession, plan: ClusterPlan): 
   for (const [{ label }, { warnings }] of results)
     for (const warning of warnings) context.io.err(`${escapeControlChars(`${label}: warning: ${warning}`)}\n`);
   const failing = listFailing();
-  if (failing[0] === undefined) return ok(undefined);
+  if (failing[0] === undefined)
+    return ok(plan.machines.flatMap(({ label }) => (verdicts.get(label) === "degraded" ? label : [])));
   const names = failing.map(({ label }) => label).join(", ");
   return fail("unhealthy", `${names} ${failing.length === 1 ? "is" : "are"} not healthy`, {
     details: failing.flatMap((one) => (results.get(one)?.problems ?? []).map((problem) => `${one.label}: ${problem}`)),
