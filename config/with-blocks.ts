@@ -11,7 +11,7 @@ import { ok } from "../lib/core/result.ts";
 import { parseEditableYaml } from "./editable-yaml.ts";
 
 /** These blocks are the same on every controller. An omitted one is removed from the document. */
-const CLUSTER_WIDE_BLOCKS = ["addons", "manifests", "volumes", "k0s"] as const;
+export const CLUSTER_WIDE_BLOCKS = ["addons", "manifests", "volumes", "k0s"] as const;
 /** These blocks can differ per node. An omitted one is left unchanged. */
 const PER_NODE_BLOCKS = ["upgrades", "backup"] as const;
 const SHAREABLE_BLOCKS: readonly string[] = [...CLUSTER_WIDE_BLOCKS, ...PER_NODE_BLOCKS];
@@ -49,14 +49,14 @@ const keyOf = (key: unknown): unknown => (isScalar(key) ? key.value : key);
 const NO_BLOCKS = "addons: []\n";
 
 /** Extracts the shareable blocks of a validated document as YAML, with their comments. */
-export function extractClusterWideBlocks(text: string): Result<string, AppError> {
+export function extractClusterWideBlocks(text: string, names = SHAREABLE_BLOCKS): Result<string, AppError> {
   const opened = parseForEditing(text);
   if (opened === undefined) return fail("not-editable", "cannot extract the shared blocks from this document");
   expandAliases(opened);
   const { root } = opened;
   const extracted = parseEditableYaml("{}");
   const map = extracted.createNode({}) as YAMLMap;
-  map.items = (root?.items ?? []).filter(({ key }) => SHAREABLE_BLOCKS.includes(String(keyOf(key))));
+  map.items = (root?.items ?? []).filter(({ key }) => names.includes(String(keyOf(key))));
   if (map.items.length === 0) return ok(NO_BLOCKS);
   extracted.contents = map as typeof extracted.contents;
   return ok(extracted.toString({ lineWidth: 0 }));

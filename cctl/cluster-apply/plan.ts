@@ -16,6 +16,7 @@ import {
 } from "./model.ts";
 import { changesOnlyNode, updateKubernetesNodes } from "./plan-labels.ts";
 import { hasMove, moveMachines, openFirewalls, rebootMovedMachines } from "./plan-move.ts";
+import { type InterimDocuments, planInterimDocuments } from "./plan-pulls.ts";
 import { toTunnelFields } from "./plan-tunnel.ts";
 
 const DEFAULT_BATCH_SIZE = 10;
@@ -42,8 +43,7 @@ export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
     backUpBeforeGrowth(snapshot),
     // Nodes in service change first, so that they know a new machine as a peer and agree with it on shared settings.
     storeSecrets(snapshot),
-    changeSharedSettings(snapshot),
-    withGrowth(snapshot, changeDocuments(snapshot)),
+    ...changeMachinesInService(snapshot),
     joinNewMachines(snapshot),
     updateKubernetesNodes(snapshot),
   ];
@@ -113,8 +113,16 @@ function toNodeChanges(
   return machines.flatMap((one) => {
     const { label, client, status, answer: plan } = one;
     const body = { ...bodyOf(one), ...(request.acknowledgesPatch && { acknowledge: true }) };
-    return plan === undefined ? [] : { label, client, status, body, plan, etag: plan.etag ?? "*" };
+    const isPartOfPlan = changesSharedSettings(one);
+    return plan === undefined ? [] : { label, client, status, body, plan, isPartOfPlan, etag: plan.etag ?? "*" };
   });
+}
+
+function changeMachinesInService(snapshot: ClusterSnapshot): readonly ApplyPhase[] {
+  const interim = planInterimDocuments(snapshot);
+  return interim === undefined
+    ? [changeSharedSettings(snapshot), withGrowth(snapshot, changeDocuments(snapshot))]
+    : [changeDocuments(snapshot, interim), changeSharedSettings(snapshot)];
 }
 
 function changeSharedSettings(snapshot: ClusterSnapshot): ApplyPhase {
@@ -133,7 +141,7 @@ function changeSharedSettings(snapshot: ClusterSnapshot): ApplyPhase {
   };
 }
 
-function changeDocuments(snapshot: ClusterSnapshot): RollingChangePhase {
+function changeDocuments(snapshot: ClusterSnapshot, interim?: InterimDocuments): RollingChangePhase {
   const { machines, request } = snapshot;
   const hasOwnChange = (one: PlannedMachine): boolean =>
     !changesSharedSettings(one) || one.answer?.fields.some((field) => !changesClusterContent([field])) === true;
@@ -141,7 +149,10 @@ function changeDocuments(snapshot: ClusterSnapshot): RollingChangePhase {
   const changed = machines.filter(
     (one) => (one.action === "change" && hasOwnChange(one) && !changesOnlyNode(one)) || isGrowing(one),
   );
-  const all = toNodeChanges(snapshot, changed, (one) => ({ document: one.text, ...toTunnelFields(one, request) }));
+  const all = toNodeChanges(snapshot, changed, (one) => ({
+    document: interim?.get(one) ?? one.text,
+    ...toTunnelFields(one, request),
+  }));
   const holdsVip = ({ status }: NodeChange): number => Number(status.ha?.holder === true);
   const controllers = all.filter(runsControlPlane).toSorted((a, b) => holdsVip(a) - holdsVip(b));
   const workers = all.filter((one) => !runsControlPlane(one));

@@ -19,7 +19,7 @@ import { failuresToResult } from "./execute.ts";
 import { type NodeLoop, forEachNode } from "./for-each-node.ts";
 import { type LiveNode, type Phase, restartsController } from "./model.ts";
 import { isOutcomeUnknown } from "./record.ts";
-import type { Run } from "./run.ts";
+import { type Run, saveEtags } from "./run.ts";
 
 export interface NodeChange extends LiveNode {
   readonly body: ApplyBody;
@@ -29,6 +29,8 @@ export interface NodeChange extends LiveNode {
   readonly etag: string;
   /** The node's response to the dry run. */
   readonly plan: ApplyAnswer;
+  /** True if another phase may apply some of `plan`, including its restarts. */
+  readonly isPartOfPlan?: boolean;
 }
 
 export interface RollingChangePhase extends Phase, Pick<NodeLoop<NodeChange>, "last" | "batchSize"> {
@@ -66,9 +68,13 @@ export async function executeRollingChange(run: Run, phase: RollingChangePhase):
   });
   const applied = failuresToResult(failures, (label) => `the change failed on ${label}, so no node keeps it`);
   const verified = applied.ok ? await verifyPending(run, phase, pending) : applied;
-  if (verified.ok) return confirmAll(run, phase, pending);
-  await rollBackAll(run, phase, pending, uncertain);
-  return verified;
+  if (!verified.ok) {
+    await rollBackAll(run, phase, pending, uncertain);
+    return verified;
+  }
+  const confirmed = await confirmAll(run, phase, pending);
+  const changedInParts = nodes.filter(({ isPartOfPlan }) => isPartOfPlan === true);
+  return confirmed.ok ? saveEtags(run, changedInParts) : confirmed;
 }
 
 /**
@@ -84,7 +90,7 @@ async function applyPending(
   const { client, label, plan } = node;
   const body = (await node.lateBody?.()) ?? ok(node.body);
   if (!body.ok) return body;
-  report(label, plan.restarted.length === 0 ? "applying the change" : "restarting k0s");
+  report(label, plan.restarted.length === 0 || node.isPartOfPlan === true ? "applying the change" : "restarting k0s");
   const headers = { "If-Match": etags.get(label) ?? node.etag };
   let isResponseLost = false;
   const write = async () => {

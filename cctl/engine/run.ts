@@ -1,4 +1,6 @@
 /** Holds what the phases of one run share. */
+import type { AppError } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { type LiveNode, type RunNode, runsControlPlane } from "./model.ts";
@@ -35,4 +37,14 @@ export function createRun(context: CctlContext, nodes: readonly RunNode[], optio
     etags: new Map(),
     leader: options.leader,
   };
+}
+
+/** A later phase may change the same documents, and must name their new versions. */
+export async function saveEtags(run: Run, nodes: readonly LiveNode[]): Promise<Result<void, AppError>> {
+  for (const { label, client } of nodes) {
+    const config = await client.get("/v1/config", { isQuiet: true });
+    // Without the new tag, the node refuses that later change as stale.
+    if (config.ok) run.etags.set(label, config.value.json.etag);
+  }
+  return ok(undefined);
 }

@@ -14,7 +14,7 @@ import { forEachNode } from "./for-each-node.ts";
 import { type Phase, restartsController } from "./model.ts";
 import type { NodeChange } from "./rolling-change.ts";
 import { isOutcomeUnknown } from "./record.ts";
-import type { Run } from "./run.ts";
+import { type Run, saveEtags } from "./run.ts";
 
 export interface SharedChangePhase extends Phase {
   readonly kind: "shared-change";
@@ -63,12 +63,12 @@ export async function executeSharedChange(run: Run, phase: SharedChangePhase): P
       : `the change failed on ${label}`,
   );
   const restarted = written.ok ? await restartAll(run, phase, staged) : written;
-  return restarted.ok ? saveEtags(run, phase) : restarted;
+  return restarted.ok ? saveEtags(run, phase.nodes) : restarted;
 }
 
 /** Returns the ID of the operation that waits to restart k0s. A sole controller applies the change at once. */
 async function writeFiles(
-  { context, changes, report }: Run,
+  { context, changes, report, etags }: Run,
   { subject = "" }: SharedChangePhase,
   node: NodeChange,
 ): Promise<Result<string | undefined, AppError>> {
@@ -76,7 +76,7 @@ async function writeFiles(
   if (body.coordinated !== true) report(node.label, "applying add-ons, manifests and k0s settings");
   const unknown = body.coordinated === true ? "unknown; if it was written, it rolls back within an hour" : "unknown";
   const write = async () => {
-    const response = await client.post("/v1/config", body, { "If-Match": etag });
+    const response = await client.post("/v1/config", body, { "If-Match": etags.get(node.label) ?? etag });
     if (isOutcomeUnknown(response)) changes.set(node, subject, unknown);
     return response;
   };
@@ -162,14 +162,4 @@ async function restartAll(
       ? `the controllers now differ, so the cluster's settings depend on which one is the leader; ${fix} and apply it to all controllers again, or apply the previous settings to all of them`
       : `${fix} and apply it to all controllers again`,
   );
-}
-
-/** A later phase may change the same documents, and must name their new versions. */
-async function saveEtags(run: Run, { nodes }: SharedChangePhase): Promise<Result<void, AppError>> {
-  for (const { label, client } of nodes) {
-    const config = await client.get("/v1/config", { isQuiet: true });
-    // Without the new tag, the node refuses that later change as stale.
-    if (config.ok) run.etags.set(label, config.value.json.etag);
-  }
-  return ok(undefined);
 }

@@ -341,7 +341,66 @@ test("names that the flags cannot mean are refused before anything changes", asy
     expect(await refuse(flags)).toContain(message ?? "");
 });
 
+describe("a new add-on", () => {
+  const BACKUP = JSON.stringify({
+    enabled: true,
+    recipients: ["age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a"],
+    path: "/var/backups",
+    volumes: { path: "/var/copies", directories: ["/var/stock"] },
+  });
+  const ADDON =
+    "controllers: { addons: [{ name: app, chart: r/app, version: 1.0.0, repository: { name: r, url: https://r.example.net } }] }";
+
+  test.each([
+    [
+      ["c1", "w1"],
+      ["change c1", "change w1", "change c1"],
+    ],
+    [
+      [...THREE, "w1"],
+      ["change c2", "change c3", "change c1", "change w1", "stage c2", "stage c3", "stage c1"],
+    ],
+  ])("is installed on %j only after every machine has the new registry", async (names, order) => {
+    await create(names, allWith("upgrades: { automatic: none }"));
+    site.write(names, `${ADDON}\n${REGISTRY}`);
+    const { apply: service } = site.node("w1").services;
+    const real = service.apply.bind(service);
+    let addonsDuringChange: unknown;
+    service.apply = (request) => {
+      addonsDuringChange = site.documentOf("c1")?.addons;
+      return real(request);
+    };
+    await apply();
+    expect([site.log, addonsDuringChange]).toEqual([order, []]);
+    expect(site.documentOf("c1")).toMatchObject({ addons: [{ name: "app" }], registries: [{ user: "u" }] });
+    expect(site.node("c1").state.baseline.get()?.document.text).not.toContain("upgrades");
+    expect(await apply()).toContain("no change");
+  });
+
+  test.each([
+    ["changes that do not concern its images", NEW_SAN],
+    [
+      "changes that conflict with the old shared settings",
+      REGISTRY.replace("registries", `volumes: {}, backup: ${BACKUP}, registries`),
+    ],
+  ])("is installed before %s", async (_, all) => {
+    const roles = { c1: { role: "controller+worker" } };
+    const { k0s } = await site.boot("c1", 11);
+    k0s.on("kubectl get persistentvolumes", () => JSON.stringify({ items: [] }));
+    site.write(["c1"], allWith("volumes: { path: /var/stock }"), roles);
+    await apply();
+    site.write(["c1"], `${ADDON}\n${all}`, roles);
+    expect(await apply("--dry-run")).toMatch(/1\. change add-ons.*\n *2\. change c1/);
+  });
+});
+
 describe("the result", () => {
+  test("does not call a degraded machine healthy", async () => {
+    await create(["c1", "w1"]);
+    site.write(["c1", "w1"], "controllers: { backup: { enabled: true } }");
+    expect(await apply()).toContain("both machines are in service and match the file, but c1 is degraded\n");
+  });
+
   test("is a failure that names a controller whose k0s is down", async () => {
     await create(THREE);
     await site.node("c3").machine.systemd.stop("k0scontroller.service");

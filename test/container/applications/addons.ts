@@ -99,6 +99,18 @@ async function expectChartFileRestored(site: LifeSite): Promise<void> {
   expect(await readConfigMap(site, "till")).toBe("second");
 }
 
+async function expectAddonGetsNewBundle(site: LifeSite): Promise<void> {
+  await withTraefikFiles(site, async (chart, image) => {
+    site.file.blocks.all = { ...site.file.blocks.all, images: [image] };
+    put(site, "traefik.tgz", chart);
+    const values = { service: { spec: { type: "ClusterIP" } } };
+    setAddon(site, { name: "traefik", chart: "./traefik.tgz", sha256: sha256Of(chart), values });
+    await site.apply();
+  });
+  const ready = ["get", "deployment", "traefik", "-o", "jsonpath={.status.readyReplicas}"];
+  expect(await site.node("s1").kubectl(ready)).toBe("1");
+}
+
 async function expectCausesNamed(site: LifeSite): Promise<void> {
   const spec = { storageClassName: "", accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Mi" } } };
   const objects = [
@@ -131,6 +143,7 @@ export const ADDON_SOURCE_STEPS: Steps = [
   ["a changed chart file of the same version upgrades the release", expectChangedFileUpgrades],
   ["the password is neither in the journal nor in the support archive", expectPasswordHidden],
   ["a restore brings the chart file back on a blank machine", expectChartFileRestored],
+  ["one apply adds an add-on and the bundle with its image", expectAddonGetsNewBundle],
   ["an add-on fails after its timeout, and names the Service, the claim and the image", expectCausesNamed],
 ];
 
