@@ -91,7 +91,7 @@ function findOverlappedNetwork(spec: WireguardSpec, document: Document, network:
 
 /**
  * Without a recorded address, a controller's k0s takes the IPv4 address of the first interface at each start. Physical
- * interfaces come before a tunnel, but networkd may create a VLAN, bond or bridge after it.
+ * interfaces come before a tunnel (corium-nics.service), but networkd may create a VLAN, bond or bridge after it.
  */
 function checkK0sKeepsAddress(
   { proposal, recorded }: TunnelCheckInput,

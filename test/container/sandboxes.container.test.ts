@@ -36,6 +36,7 @@ const EXPOSURES: Readonly<Record<string, readonly [score: number, reason: string
   "locked-trial": [6.1, "mounts the ESP with the daemon's code, and requests a reboot"],
   "log-upload": [1.4, "connects to any collector"],
   lvm: [4.8, "LVM opens every disk, creates mappings and may load a module"],
+  nics: [2.5, "udev accepts requests only from root"],
   "overlay@": [2.9, "runs as root in the machine's network and mount namespaces, to read the addresses"],
   pods: [9.4, "not sandboxed: runs containerd, which needs the same privileges as under k0s"],
   "volume-restore": [4.7, "restores any owner, mode and attribute from a directory or S3"],

@@ -108,6 +108,13 @@ export async function defineMainJobTests(name: string, architecture: Architectur
     expect(await countFlushesWithData(run, "/var/lib/k0s")).toBe(0);
   });
 
+  step("the overlay was created only after the wait for the network drivers", async () => {
+    const waited = Number(await run("systemctl show -P ActiveEnterTimestampMonotonic corium-nics"));
+    const started = Number(await run("systemctl show -P InactiveExitTimestampMonotonic systemd-networkd"));
+    expect(waited).toBeGreaterThan(0);
+    expect(started).toBeGreaterThanOrEqual(waited);
+  });
+
   step("only the LVM volume group that the document names is active again", () => expectOnlyNamedGroupActive(run));
 
   step("the datastore's reserve is on the array, and cctl shows what uses the disks", async () => {
