@@ -104,7 +104,7 @@ async function expectAddonGetsNewBundle(site: LifeSite): Promise<void> {
     site.file.blocks.all = { ...site.file.blocks.all, images: [image] };
     put(site, "traefik.tgz", chart);
     const values = { service: { spec: { type: "ClusterIP" } } };
-    setAddon(site, { name: "traefik", chart: "./traefik.tgz", sha256: sha256Of(chart), values });
+    setAddon(site, { name: "traefik", version: "41.3.0", chart: "./traefik.tgz", sha256: sha256Of(chart), values });
     await site.apply();
   });
   const ready = ["get", "deployment", "traefik", "-o", "jsonpath={.status.readyReplicas}"];
