@@ -1,6 +1,6 @@
 /**
- * Decides whether the machines' own changes must come before a change of add-ons. That change waits for the add-ons'
- * pods, which cannot start until the machines can get their images.
+ * Plans an edit that changes both add-ons and the way in which machines get images. Helm waits for an add-on's pods, so
+ * the machines must be reconfigured before the add-ons change.
  */
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { CLUSTER_WIDE_BLOCKS, extractClusterWideBlocks, mergeClusterWideBlocks } from "../../config/with-blocks.ts";
@@ -11,10 +11,10 @@ import { takesPartInGrowth } from "./plan-grow.ts";
 const PULL_PATHS = /^(?:images|registries|proxy|trust)\b/;
 const ADDON_PATHS = /^addons\[/;
 
-/** The documents that controllers run between the two phases: their new one, but with their old shared settings. */
+/** Each controller's new document, but with its current add-ons, manifests, volumes and k0s settings. */
 export type InterimDocuments = ReadonlyMap<PlannedMachine, string>;
 
-/** Returns undefined if the shared settings come first, as they usually do. */
+/** Returns the documents to apply before the add-ons change, or undefined if that is unnecessary or impossible. */
 export function planInterimDocuments(snapshot: ClusterSnapshot): InterimDocuments | undefined {
   const changing = snapshot.machines.filter(({ action }) => action === "change");
   const isChanged = (paths: RegExp): boolean =>
@@ -29,7 +29,7 @@ export function planInterimDocuments(snapshot: ClusterSnapshot): InterimDocument
   return documents;
 }
 
-/** Returns undefined if the rest of the new document conflicts with the old shared settings. */
+/** Builds one controller's interim document. Returns undefined if that document would be invalid. */
 function withOldSharedSettings({ text, current }: PlannedMachine): string | undefined {
   if (current === undefined) return undefined;
   const blocks = extractClusterWideBlocks(current.text, CLUSTER_WIDE_BLOCKS);

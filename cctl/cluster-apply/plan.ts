@@ -113,8 +113,8 @@ function toNodeChanges(
   return machines.flatMap((one) => {
     const { label, client, status, answer: plan } = one;
     const body = { ...bodyOf(one), ...(request.acknowledgesPatch && { acknowledge: true }) };
-    const isPartOfPlan = changesSharedSettings(one);
-    return plan === undefined ? [] : { label, client, status, body, plan, isPartOfPlan, etag: plan.etag ?? "*" };
+    const spansTwoPhases = changesSharedSettings(one);
+    return plan === undefined ? [] : { label, client, status, body, plan, spansTwoPhases, etag: plan.etag ?? "*" };
   });
 }
 

@@ -30,7 +30,7 @@ export interface NodeChange extends LiveNode {
   /** The node's response to the dry run. */
   readonly plan: ApplyAnswer;
   /** True if another phase may apply some of `plan`, including its restarts. */
-  readonly isPartOfPlan?: boolean;
+  readonly spansTwoPhases?: boolean;
 }
 
 export interface RollingChangePhase extends Phase, Pick<NodeLoop<NodeChange>, "last" | "batchSize"> {
@@ -73,7 +73,7 @@ export async function executeRollingChange(run: Run, phase: RollingChangePhase):
     return verified;
   }
   const confirmed = await confirmAll(run, phase, pending);
-  const changedInParts = nodes.filter(({ isPartOfPlan }) => isPartOfPlan === true);
+  const changedInParts = nodes.filter(({ spansTwoPhases }) => spansTwoPhases === true);
   return confirmed.ok ? saveEtags(run, changedInParts) : confirmed;
 }
 
@@ -90,7 +90,7 @@ async function applyPending(
   const { client, label, plan } = node;
   const body = (await node.lateBody?.()) ?? ok(node.body);
   if (!body.ok) return body;
-  report(label, plan.restarted.length === 0 || node.isPartOfPlan === true ? "applying the change" : "restarting k0s");
+  report(label, plan.restarted.length === 0 || node.spansTwoPhases === true ? "applying the change" : "restarting k0s");
   const headers = { "If-Match": etags.get(label) ?? node.etag };
   let isResponseLost = false;
   const write = async () => {

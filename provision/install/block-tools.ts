@@ -62,7 +62,7 @@ export async function flushAndSettleDevice(host: Host, path: string): Promise<Re
 }
 
 /**
- * Waits for the links of an array that mdadm has just started, and flushes it. mdadm itself waits only a few seconds
+ * Waits for the symlinks of an array that mdadm has just started, and flushes it. mdadm itself waits only a few seconds
  * for udev, and then succeeds without them.
  */
 export async function settleStartedArray(host: Host, name: string): Promise<Result<void, AppError>> {

@@ -32,14 +32,14 @@ function createSlowUdevMachine() {
   return { flushed, context: { host, secrets: new Map(), report: () => undefined } };
 }
 
-test("an installation waits for a slow udev to link a new array", async () => {
+test("an installation waits for a slow udev to create a new array's symlink", async () => {
   const { context, flushed } = createSlowUdevMachine();
   const step = { kind: "install:arrays", id: "", title: "", arrays } as const;
   expect(await systemArraysExecutor.run(step, context)).toEqual(ok(undefined));
   expect(flushed).toEqual([LINK]);
 });
 
-test("a renewal waits for a slow udev to link an assembled array", async () => {
+test("a renewal waits for a slow udev to create an assembled array's symlink", async () => {
   const { context, flushed } = createSlowUdevMachine();
   const write = {
     kind: "install:slot",

@@ -1,4 +1,7 @@
-/** Formats the node's status as Prometheus metrics (text format 0.0.4). Unknown values are omitted. */
+/**
+ * Formats the node's status as Prometheus metrics (text format 0.0.4). Unknown values are omitted. The file is long
+ * because it is one list of metrics.
+ */
 import type { AutomaticAnswer } from "../../api/auto-upgrade.ts";
 import type { BackupStanding } from "../../api/backup.ts";
 import type { DatastoreAnswer } from "../../api/datastore.ts";
