@@ -280,8 +280,8 @@ describe("an HA cluster", () => {
     write("spare.yaml", documentFor(member));
     printed = await restoreToEnd(spare.name, "--config", "spare.yaml");
     await expectRestored(spare, objects, [spare.name, "w1"]);
-    // A race in k0s 1.36 can fail this check. If its applier finds the budget while it is still being deleted, it takes
-    // it as up to date, and creates it again only at its next start.
+    // A race in k0s 1.36 can fail this check: k0s takes a PodDisruptionBudget that is still being deleted as up to
+    // date, so the budget stays missing until k0s restarts.
     if (lab.k0s.isReal)
       await eventually("CoreDNS to have its budget", () => spare.kubectl(["get", "pdb/coredns", "-n", "kube-system"]));
     const previous = revision;
