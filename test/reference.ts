@@ -39,6 +39,8 @@ function documentPage(): string {
   const all = explainAllFields();
   const roots = all.filter(({ pattern }) => !pattern.includes(".") && !pattern.includes("[]"));
   const sections = roots.map((root) => {
+    if (UNSUPPORTED_STORAGE_SECTIONS.some((name) => name === root.pattern))
+      return `## ${root.pattern}\n\n${root.description}`;
     const below = all.filter(
       ({ pattern }) => pattern.startsWith(`${root.pattern}.`) || pattern.startsWith(`${root.pattern}[]`),
     );
@@ -53,7 +55,7 @@ function documentPage(): string {
   const classes = Object.entries(FIELD_CHANGE_EFFECT_DESCRIPTIONS).map(([name, meaning]) => [`\`${name}\``, meaning]);
   return `# Document reference
 
-This page lists every field, with an example of each block. \`corium explain FIELD\` prints the same in a terminal, and
+This page lists every implemented field, with an example of each block. \`corium explain FIELD\` prints the same in a terminal, and
 \`corium schema\` prints it for editors. The [examples](../examples/README.md) show complete documents.
 ${GENERATED_NOTICE}
 
