@@ -38,7 +38,7 @@ import { type FakeK0s, fakeK0s } from "../support/fake-k0s.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
 /** The inputs of a first boot besides the document. */
-interface BootstrapInputs {
+export interface BootstrapInputs {
   readonly addresses?: RecordedNodeIps;
   /** Returns the secret for a field. Without it, the rendered files keep their placeholders. */
   readonly secretOf?: (field: string) => string;

@@ -8,14 +8,14 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type Browser, type Locator, type Page, chromium } from "playwright-core";
 import { testNeeding } from "../runner/needs.ts";
-import { type UiTestSite, type RunningUi, uiNodeDocument, createUiTestSite } from "../support/ui.ts";
+import { type UiTestSite, type RunningUi, createUiTestSite } from "../support/ui.ts";
 import { until } from "../../sandbox/until.ts";
-import { startUiTestNodes } from "./ui-site.ts";
+import { controllerDocument, startUiTestNodes } from "./ui-site.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const DESKTOP = { width: 1200, height: 560 };
+const DESKTOP = { width: 1280, height: 560 };
 const PHONE = { width: 375, height: 700 };
 const MARKUP = '<img src="/x" onerror="document.title=1"><b>bold</b>';
 const ADDON =
@@ -122,11 +122,11 @@ test("an apply works by keyboard alone, from a finding through the plan and coun
   await keyboard.press("Control+End");
   await keyboard.type("adons: []");
   await press(button("Plan"));
-  await press(button("line 4"));
+  await press(button("line 8"));
   await keyboard.insertText(ADDON);
   await nextRefresh();
   await nextRefresh();
-  expect(await focused(editor).inputValue()).toBe(uiNodeDocument("shop-1") + ADDON);
+  expect(await focused(editor).inputValue()).toBe(controllerDocument("shop-1") + ADDON);
   await tabTo(page.getByLabel("Confirm within"));
   await keyboard.type("10m");
   await press(button("Plan"));
@@ -142,10 +142,10 @@ test("an apply works by keyboard alone, from a finding through the plan and coun
   const timer = await page.getByRole("timer").innerText();
   expect(timer).toMatch(/^\d+:\d\d until rollback$/);
   await page.getByRole("timer").filter({ hasNotText: timer }).waitFor();
-  expect(nodes.healthy.state.baseline.get()?.document.text).toBe(uiNodeDocument("shop-1"));
+  expect(nodes.healthy.state.baseline.get()?.document.text).toBe(controllerDocument("shop-1"));
   await keyboard.type("-1\n");
   await waitForText("shop-1: confirmed: restarted k0scontroller");
-  expect(nodes.healthy.state.baseline.get()?.document.text).toBe(uiNodeDocument("shop-1") + ADDON);
+  expect(nodes.healthy.state.baseline.get()?.document.text).toBe(controllerDocument("shop-1") + ADDON);
 });
 
 test("a typed draft survives switching tabs, and a file replaces it only after confirmation", async () => {

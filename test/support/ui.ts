@@ -19,7 +19,7 @@ import { realRandom } from "../../lib/host/random.ts";
 import type { Clock } from "../../lib/core/ports.ts";
 import type { StatusCollectors } from "../../supervisor/status/status.ts";
 import packageJson from "../../package.json" with { type: "json" };
-import { type StoryNode, startStoryNode } from "../stories/story-node.ts";
+import { type BootstrapInputs, type StoryNode, startStoryNode } from "../stories/story-node.ts";
 import { until } from "../../sandbox/until.ts";
 import { fakeApiServerProbe } from "./run-cctl.ts";
 
@@ -77,6 +77,7 @@ export async function createUiTestSite(clock: Clock = realClock) {
       name: string,
       collectors: Partial<StatusCollectors> = {},
       text = uiNodeDocument(name),
+      inputs: BootstrapInputs = {},
     ): Promise<StoryNode> {
       const node = await startStoryNode(collectors, "127.0.0.1", packageJson.version);
       // Use real time, so that a client following the node does not fast-forward its clock by days.
@@ -86,7 +87,7 @@ export async function createUiTestSite(clock: Clock = realClock) {
       const claim = ["--code", node.code(), "--fingerprint", node.fingerprint, "--name", name];
       const enrolled = await cctl("enroll", node.address, ...claim);
       if (enrolled.status !== 0) throw new Error(enrolled.said);
-      node.bootstrap(text);
+      node.bootstrap(text, inputs);
       let closed: Promise<void> | undefined;
       const close = (): Promise<void> => (closed ??= node.close());
       closers.push(close);
