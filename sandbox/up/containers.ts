@@ -208,7 +208,8 @@ export async function startDevContainers(count: number, k0sOptions: TestK0sOptio
   // `start` spawns its process before it waits, so the record is complete even if this program is interrupted.
   const started = nodes.map((node) => node.start());
   writeContainerRecord(network, nodes);
-  await Promise.all([...started, runDevCommandOrThrow([DEV_UP_CCTL_PATH, "pki", "init", "--name", "dev"])]);
+  await Promise.all(started);
+  await runDevCommandOrThrow([DEV_UP_CCTL_PATH, "pki", "init", "--name", "dev"]);
   await provision(network, members, nodes);
   const [founder] = nodes as [ContainerNode];
   const table = await waitUntilReady(founder, count);
