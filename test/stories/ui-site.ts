@@ -8,10 +8,10 @@ import { blankDisk } from "../support/disks.ts";
 import { fakeJournal } from "../support/fake-journal.ts";
 import type { UiTestSite } from "../support/ui.ts";
 import type { StoryNode } from "./story-node.ts";
+import { STORY_VRRP_PASSWORD_FILE } from "./vip-controllers.ts";
 
 const GIB = 2 ** 30;
 const VRRP_PASSWORD = "x7Kq2mZp";
-const VRRP_PASSWORD_FILE = "/etc/corium/secrets/vrrp";
 const SERIALS = ["S6PNNJ0W", "S6PNNJ0X", "S6PNNJ1A"] as const;
 
 export const controllerDocument = (name: string): string => `role: controller
@@ -20,7 +20,7 @@ node: { name: ${name} }
 ha:
   enabled: true
   virtualIP: 192.0.2.100/24
-  authPassFrom: { file: ${VRRP_PASSWORD_FILE} }
+  authPassFrom: { file: ${STORY_VRRP_PASSWORD_FILE} }
 `;
 
 const mirror = (isHealthy: boolean): NodeAnswer["storage"]["arrays"] => [
@@ -95,7 +95,7 @@ export async function startUiTestNodes(site: UiTestSite) {
   const degraded = await site.addNode("shop-2", collectors(2), controllerDocument("shop-2"), inputs);
   const dead = await site.addNode("shop-3");
   await dead.close();
-  healthy.machine.put(VRRP_PASSWORD_FILE, VRRP_PASSWORD, { mode: 0o600 });
+  healthy.machine.put(STORY_VRRP_PASSWORD_FILE, VRRP_PASSWORD, { mode: 0o600 });
   addFakeHardware(healthy, 12);
   addFakeHardware(degraded, 31);
   degraded.machine.put("/etc/hostname", "edited-by-hand\n");
