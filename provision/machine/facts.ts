@@ -5,8 +5,12 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
+import { isInAnyRange } from "../../config/ip.ts";
 import { CONTAINER_NIC_NAME } from "../../lib/core/hardware.ts";
 import { UPLINK_BRIDGE_GROUP } from "../../render/network.ts";
+
+/** The link group that 79-corium-bmc.network gives to the USB interface of a known BMC. */
+export const BMC_LINK_GROUP = 7444;
 
 export interface LinkAddress {
   readonly family: 4 | 6;
@@ -35,6 +39,8 @@ export interface NetworkLink {
   readonly kind?: string;
   /** True for a bridge that `links` created, unlike a CNI's. */
   readonly isUplinkBridge?: true;
+  /** True for the USB interface that connects a server to its own BMC. */
+  readonly isBmc?: true;
   readonly addresses: readonly LinkAddress[];
 }
 
@@ -134,6 +140,7 @@ export function parseIpLinks(json: string): Result<readonly NetworkLink[], AppEr
         mac: link.address,
         ...(link.permaddr === undefined ? {} : { permanentMac: link.permaddr }),
         ...(link.group === String(UPLINK_BRIDGE_GROUP) && { isUplinkBridge: true }),
+        ...(link.group === String(BMC_LINK_GROUP) && { isBmc: true }),
         mtu: link.mtu,
         isUp: link.flags.includes("UP"),
         hasCarrier: link.flags.includes("LOWER_UP"),
@@ -199,8 +206,15 @@ export const listUplinks = (
 ): readonly NetworkLink[] =>
   links.filter((link) => isPhysicalNic(link) || document.links?.some(({ name }) => name === link.name) === true);
 
+/** networkd gives every lease global scope, also one that leads only to the machine's own BMC. */
+export const isBmcAddress = (link: NetworkLink, { address, isDynamic }: LinkAddress): boolean =>
+  link.isBmc === true || (isDynamic && isInAnyRange(["169.254.0.0/16"], address));
+
+/** Lists the addresses at which other machines can reach a link. */
 export const listGlobalAddresses = (link: NetworkLink, family?: 4 | 6): readonly LinkAddress[] =>
-  link.addresses.filter((address) => address.scope === "global" && (family === undefined || address.family === family));
+  link.addresses.filter(
+    (own) => own.scope === "global" && (family === undefined || own.family === family) && !isBmcAddress(link, own),
+  );
 
 /** Returns the preferred default route: IPv4 before IPv6, then the lowest metric. */
 export function findDefaultRoute(all: readonly NetworkRoute[]): NetworkRoute | undefined {

@@ -1,0 +1,44 @@
+/** Pure descriptions of what a machine still lacks to be on the site's network. */
+import type { Document } from "../../config/document.ts";
+import { getIpFamily } from "../../config/ip.ts";
+import { overlayNodeAddress } from "../../k0s/addresses.ts";
+import { listLinkMembers } from "../../render/network.ts";
+import { isBmcAddress, listGlobalAddresses, listUplinks } from "../machine/facts.ts";
+import type { NetworkLink, NetworkState } from "../machine/facts.ts";
+import { linkMatchesId } from "./parse.ts";
+
+/** Lists the uplinks that can have an address on the site's network, which excludes a BMC and the members of a bond. */
+export function listSiteLinks(document: Pick<Document, "links">, network: NetworkState): readonly NetworkLink[] {
+  const members = (document.links ?? []).flatMap(listLinkMembers);
+  const leadsToBmc = (link: NetworkLink): boolean =>
+    link.isBmc === true ||
+    (listGlobalAddresses(link, 4).length === 0 && link.addresses.some((own) => isBmcAddress(link, own)));
+  return listUplinks(document, network).filter(
+    (link) => !leadsToBmc(link) && !members.some((id) => linkMatchesId(link, id)),
+  );
+}
+
+/** Names what links without an address are waiting for, such as `a DHCP lease on eno1 or a carrier on eno2`. */
+export function describeAwaitedOnLinks(links: readonly NetworkLink[], conjunction: "or" | "and"): string {
+  const describe = (what: string, hasCarrier: boolean): readonly string[] => {
+    const names = links.filter((link) => link.hasCarrier === hasCarrier).map(({ name }) => name);
+    return names.length === 0 ? [] : [`${what} on ${names.join(` ${conjunction} `)}`];
+  };
+  return [...describe("a DHCP lease", true), ...describe("a carrier", false)].join(` ${conjunction} `);
+}
+
+/**
+ * Returns the IP family in which the node needs an address, or undefined if either will do. An overlay runs over
+ * either, and a worker's document need not name the ranges of its cluster.
+ */
+export const findRequiredFamily = (document: Document): 4 | 6 | undefined =>
+  document.role === "worker" || overlayNodeAddress(document) !== undefined
+    ? undefined
+    : getIpFamily(document.network.podCIDR);
+
+/** Returns a message such as `waiting for a carrier on eno1`, or undefined once the node is on the site's network. */
+export function describeMissingSiteAddress(document: Document, network: NetworkState): string | undefined {
+  const links = listSiteLinks(document, network);
+  if (links.some((link) => listGlobalAddresses(link, findRequiredFamily(document)).length > 0)) return undefined;
+  return `waiting for ${links.length === 0 ? "a network interface" : describeAwaitedOnLinks(links, "or")}`;
+}
