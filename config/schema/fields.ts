@@ -179,7 +179,8 @@ export const secretSourceSchema = (what: string, fieldClass?: FieldClass) =>
         .optional()
         .meta({
           class: fieldClass,
-          description: "How long to wait for the secret to become available. If omitted, the node tries once.",
+          description:
+            "How long to wait for the secret to become available. If omitted, the node tries once. At first boot, the time counts from the server's first response.",
           rule: "a duration in h, m and s, in that order; greater than 0 and at most 1h",
           examples: ["90s", "15m", "1m30s"],
         }),

@@ -396,6 +396,7 @@ type ListedCode =
   | "step-failed"
   | "stopped"
   | "stuck"
+  | "superseded"
   | "swapped"
   | "sync"
   | "synchronized"

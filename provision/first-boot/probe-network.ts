@@ -11,6 +11,9 @@ import { findOwnAddressOnLink, findVrrpLink } from "../machine/addresses.ts";
 import { getVirtualIp } from "../../k0s/addresses.ts";
 import type { NetworkState } from "../machine/facts.ts";
 import type { NetworkConflictProbeResults } from "./probe-model.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { OPTIONAL_REMOTE_WAIT, type RemoteWait } from "./remote-wait.ts";
 import type { DnsLookupResult } from "../machine/secrets.ts";
 
 /**
@@ -79,12 +82,39 @@ const neighbourQuery = (device: string, address: string, own: string | undefined
   ...(own === undefined ? {} : { own }),
 });
 
-const isHostName = (host: string): boolean => !host.includes(":") && !/^[\d.]+$/.test(host);
+export const isHostName = (host: string): boolean => !host.includes(":") && !/^[\d.]+$/.test(host);
 
-async function resolveEndpoint(host: Host, { ha, cluster }: Document): Promise<readonly string[] | undefined> {
-  const { endpoint } = cluster;
-  if (!ha.enabled || ha.virtualIP === undefined || endpoint === undefined || !isHostName(endpoint)) return undefined;
-  return resolveName(host, endpoint);
+/** Returns cluster.endpoint if it is a name that must resolve to the virtual IP. */
+function virtualIpName({ ha, cluster: { endpoint } }: Document): string | undefined {
+  return getVirtualIp(ha) !== undefined && endpoint !== undefined && isHostName(endpoint) ? endpoint : undefined;
+}
+
+async function resolveEndpoint(host: Host, document: Document): Promise<readonly string[] | undefined> {
+  const name = virtualIpName(document);
+  return name === undefined ? undefined : resolveName(host, name);
+}
+
+/**
+ * Waits until the names resolve that the plan depends on, and returns those that the node goes on without. An overlay
+ * comes up without its peers' names, and a proxy resolves the secret servers itself.
+ */
+export function waitForPlanNames(
+  host: Host,
+  document: Document,
+  waitFor: RemoteWait,
+): Promise<Result<readonly string[], AppError>> {
+  const servers = secretServerNames(document);
+  const required = [virtualIpName(document) ?? [], document.proxy === undefined ? servers : []].flat();
+  const findUnresolved = async (): Promise<readonly string[]> =>
+    (await resolveNames(host, [...required, ...servers, ...peerNames(document)])).flatMap(({ name, addresses }) =>
+      addresses.length === 0 ? name : [],
+    );
+  return waitFor(findUnresolved, (names, waitedMs) => {
+    const needed = names.filter((name) => required.includes(name));
+    if (needed.length > 0) return `waiting for DNS to resolve ${needed.join(", ")}`;
+    if (names.length === 0 || waitedMs >= OPTIONAL_REMOTE_WAIT.ms) return undefined;
+    return `waiting up to ${OPTIONAL_REMOTE_WAIT.text} for DNS to resolve ${names.join(", ")}`;
+  });
 }
 
 const peerNames = ({ wireguard }: Document): readonly string[] =>
@@ -121,7 +151,7 @@ export async function isKubernetesApiResponding(host: Host, server: string): Pro
   return response.ok && /"gitVersion"\s*:|"kind"\s*:\s*"Status"/.test(new TextDecoder().decode(response.value.body));
 }
 
-async function resolveName(host: Host, name: string, timeoutMs = 15_000): Promise<readonly string[]> {
+export async function resolveName(host: Host, name: string, timeoutMs = 15_000): Promise<readonly string[]> {
   const result = await host.exec({ argv: ["getent", "ahosts", name], timeoutMs });
   return [...new Set([...result.stdout.matchAll(/^(\S+)\s/gm)].map((match) => match[1] ?? ""))];
 }

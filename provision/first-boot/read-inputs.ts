@@ -26,6 +26,7 @@ import {
   toSecretFetchAttempt,
 } from "../machine/secrets.ts";
 import { resolveOutboundSettings, readOutboundSettings } from "../outbound/read.ts";
+import type { RemoteWait } from "./remote-wait.ts";
 import { readNetwork } from "../network/read.ts";
 
 /** The poll interval is long enough for a slow console and short enough to feel responsive. */
@@ -152,6 +153,8 @@ export interface SecretSourceField {
 export interface SecretFetchOptions extends BootstrapWaitOptions {
   /** The document whose CAs and proxy to use. If it is absent, the node's current settings are used. */
   readonly document?: Document;
+  /** If set, a server that cannot be reached is waited for without a limit, and `waitFor` counts from its response. */
+  readonly waitForRemote?: RemoteWait | undefined;
 }
 
 /**
@@ -162,8 +165,13 @@ export async function resolveSecrets(
   fields: readonly SecretSourceField[],
   options: SecretFetchOptions,
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
+  const firstAttempts = await waitForSecretServers(host, fields, options);
+  if (!firstAttempts.ok) return firstAttempts;
   const outcomes = await Promise.all(
-    fields.map(async (field) => ({ field, got: await resolveSecret(host, field, options) })),
+    fields.map(async (field) => ({
+      field,
+      got: await resolveSecret(host, field, options, firstAttempts.value.get(field)),
+    })),
   );
   const failures = outcomes.flatMap(({ field, got }) => (got.ok ? [] : [{ field, error: got.error }]));
   const [first, ...otherFailures] = failures;
@@ -181,6 +189,36 @@ export async function resolveSecrets(
   return ok(new Map(outcomes.flatMap(({ field, got }) => (got.ok ? [[field.path, got.value] as const] : []))));
 }
 
+/** Returns each server's first response, which must be used because a server may provide a secret only once. */
+async function waitForSecretServers(
+  host: Host,
+  fields: readonly SecretSourceField[],
+  { document, waitForRemote }: SecretFetchOptions,
+): Promise<Result<ReadonlyMap<SecretSourceField, SecretFetchAttempt>, AppError>> {
+  const responses = new Map<SecretSourceField, SecretFetchAttempt>();
+  if (waitForRemote === undefined) return ok(responses);
+  for (const field of fields) {
+    if (field.source.url === undefined || (await readStoredSecret(host, field)) !== "") continue;
+    const response = await waitForRemote(
+      () => attemptSecret(host, field, document),
+      (outcome) =>
+        outcome.kind === "later" && outcome.error.code === "secret-fetch"
+          ? `waiting for the server of ${field.path}: ${(outcome.error.cause ?? outcome.error).message}`
+          : undefined,
+    );
+    if (!response.ok) return response;
+    responses.set(field, response.value);
+  }
+  return ok(responses);
+}
+
+/** Returns the value that an earlier attempt stored, or an empty string. */
+async function readStoredSecret(host: Host, { fallbackFile, isFromSource }: SecretSourceField): Promise<string> {
+  const stored = fallbackFile === undefined ? undefined : await host.files.readText(fallbackFile);
+  const text = stored?.ok === true ? stored.value.trim() : "";
+  return isFromSource?.(text) === false ? "" : text;
+}
+
 /** The backoff protects servers. A local file is cheap to read, and a node should join as soon as its token arrives. */
 const SECRET_FILE_POLL_MS = 250;
 
@@ -188,15 +226,14 @@ async function resolveSecret(
   host: Host,
   field: SecretSourceField,
   { report, signal, document }: SecretFetchOptions,
+  firstAttempt: SecretFetchAttempt | undefined,
 ): Promise<Result<Secret, AppError>> {
   const { source } = field;
-  const stored = field.fallbackFile === undefined ? undefined : await host.files.readText(field.fallbackFile);
-  const text = stored?.ok === true ? stored.value.trim() : "";
-  const fallback = field.isFromSource?.(text) === false ? "" : text;
+  const fallback = await readStoredSecret(host, field);
   const startMs = host.clock.monotonicMs();
   const limitMs = fallback !== "" || source.waitFor === undefined ? 0 : (parseDuration(source.waitFor) ?? 0);
   for (let attempt = 0; ; attempt++) {
-    const outcome = await attemptSecret(host, field, document);
+    const outcome = (attempt === 0 ? firstAttempt : undefined) ?? (await attemptSecret(host, field, document));
     if (outcome.kind === "value") return ok(new Secret(field.path, outcome.text));
     const leftMs = limitMs - (host.clock.monotonicMs() - startMs);
     if (outcome.kind === "never" || leftMs <= 0) {

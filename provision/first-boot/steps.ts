@@ -17,7 +17,8 @@ import { ok } from "../../lib/core/result.ts";
 import { resolveSecrets, waitForClock } from "./read-inputs.ts";
 import { staleConfigCleanupExecutor } from "./earlier/remove.ts";
 import { checkClusterAcceptsNode } from "./join/query.ts";
-import { isKubernetesApiResponding } from "./probe-network.ts";
+import { checkNoClusterExists } from "./existing-cluster.ts";
+import type { RemoteWait } from "./remote-wait.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { createConfigPartStepExecutor } from "../parts/change.ts";
 
@@ -27,6 +28,7 @@ export interface NodeStepDependencies {
   readonly clockConfirmed: () => void;
   /** Records a warning event for the operator to read later. */
   readonly warn: (message: string) => void;
+  readonly waitForRemote: RemoteWait;
   /** The document's CAs and proxy apply to requests even before their files are written. */
   readonly document: Document;
   /** The secret sources of the document, by field path. */
@@ -80,7 +82,8 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
       check: async (step) => ok(step.fields.every((field) => ports.secrets.has(field)) ? "done" : "todo"),
       run: async (step, { host, report }) => {
         const fields = step.fields.flatMap((path) => ports.secretSources.get(path) ?? []);
-        const resolved = await resolveSecrets(host, fields, { report, document: ports.document });
+        const { document, waitForRemote } = ports;
+        const resolved = await resolveSecrets(host, fields, { report, document, waitForRemote });
         if (!resolved.ok) return resolved;
         for (const [path, secret] of resolved.value) {
           const checked = ports.checkSecret(path, secret);
@@ -95,13 +98,13 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
     "node:join": {
       argv: () => [],
       check: async () => ok(isClusterChecked ? "done" : "todo"),
-      run: async ({ tokenField, joining }, { host, secrets, report }) => {
+      run: async ({ tokenField, joining }, { host, secrets }) => {
         const token = secrets.get(tokenField);
         if (token === undefined) return fail("secret", `failed to fetch the secret for ${tokenField}`);
         const joinCheck = await checkClusterAcceptsNode(
           host,
           { token, joining, onHandedOver: (stack) => ports.handover.record(stack) },
-          report,
+          ports.waitForRemote,
         );
         if (!joinCheck.ok) return joinCheck;
         if (joinCheck.value !== undefined) ports.warn(joinCheck.value);
@@ -113,15 +116,9 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
       argv: () => [],
       check: async () => ok(isClusterChecked ? "done" : "todo"),
       run: async ({ server }, { host }) => {
-        if (await isKubernetesApiResponding(host, server)) {
-          return fail(
-            "cluster-exists",
-            `cluster.endpoint: this cluster already exists: a Kubernetes API server responds at ${server}`,
-            {
-              hint: "give this node a join token, or set a different cluster.endpoint to create a new cluster",
-            },
-          );
-        }
+        const checked = await checkNoClusterExists(host, server, ports.waitForRemote);
+        if (!checked.ok) return checked;
+        if (checked.value !== undefined) ports.warn(checked.value);
         isClusterChecked = true;
         return ok(undefined);
       },

@@ -83,6 +83,7 @@ export async function probeLuksVolumes(
     const path = findUnrecordedHeader(spec, records.inventory, listOwnedStorageUuids(records));
     if (path === undefined) continue;
     const resolved = spec.unlock === "tpm2" ? ok("tpm2" as const) : (local ?? (await keyOf(spec)));
+    if (!resolved.ok && resolved.error.code === "superseded") return resolved;
     // Without wipe, the planner refuses the disk anyway.
     if (!resolved.ok && spec.wipe) {
       return fail(

@@ -1,6 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import { listSecretFields } from "../../config/secrets.ts";
+import { parseJoinToken } from "../../config/token.ts";
+import { fail } from "../../lib/core/app-error.ts";
 import { fakeCluster } from "../../test/support/fake-cluster.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { realRandom } from "../../lib/host/random.ts";
@@ -149,18 +151,30 @@ raid:
       );
     });
 
-    test("waits for a cluster that is still starting, and fails without changes if it never responds", async () => {
+    test("waits for a cluster that responds only after hours, and changes nothing meanwhile", async () => {
       const { of: node, cluster } = await joining("controller");
-      cluster.silentFor = 1e9;
+      cluster.silentFor = 2_000;
+      node.host.setHttp((request) => {
+        if (cluster.silentFor > 0) expectUntouched(node);
+        return cluster.http(request);
+      });
       const fromMs = node.host.clock.monotonicMs();
-      expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-      expect(errorText(node)).toContain(
-        "timed out after 30 min waiting for the cluster to respond: 192.0.2.10:9443 refused the connection",
-      );
-      expect(node.host.clock.monotonicMs() - fromMs).toBeGreaterThan(29 * 60_000);
-      expectUntouched(node);
-      cluster.silentFor = 3;
       expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
+      expect(node.host.clock.monotonicMs() - fromMs).toBeGreaterThan(2 * 3_600_000);
+    });
+
+    test("starts again with a token that replaces one whose server never responds", async () => {
+      const { of: node, cluster } = await joining("worker");
+      const good = node.host.text("/var/lib/corium/token") ?? "";
+      const authority = parseJoinToken(good)?.certificateAuthority ?? "";
+      node.host.put("/var/lib/corium/token", createFakeJoinToken("kubelet-bootstrap", authority, "https://typo:6443"));
+      node.host.setHttp(async (request) => {
+        if (!request.url.includes("typo")) return cluster.http(request);
+        node.host.put("/var/lib/corium/token", good);
+        return fail("dns", "failed to resolve typo");
+      });
+      expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
+      expect(node.host.text("/etc/k0s/join-token")).toBe(`${good}\n`);
     });
   });
 

@@ -14,7 +14,7 @@ import { checkResolvedSecret, listSecretFields } from "../../config/secrets.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
 import { startLabelHistory } from "../../apply/labels/own-node.ts";
 import { buildConfigBaseline } from "../../apply/new-baseline.ts";
-import { appError, fail } from "../../lib/core/app-error.ts";
+import { appError, fail, formatError } from "../../lib/core/app-error.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { ok } from "../../lib/core/result.ts";
 import { runUntilStopped, withStoppableWaits } from "../../lib/wait/stoppable-host.ts";
@@ -23,7 +23,10 @@ import { K0S_JOIN_TOKEN_PATH } from "../../k0s/paths.ts";
 import type { SecretSourceField } from "../../provision/first-boot/read-inputs.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { readMachineFacts, readImageBuildTimeMs, resolveSecrets } from "../../provision/first-boot/read-inputs.ts";
-import { probeNetwork } from "../../provision/first-boot/probe-network.ts";
+import type { NetworkConflictProbeResults } from "../../provision/first-boot/probe-model.ts";
+import type { RemoteWait } from "../../provision/first-boot/remote-wait.ts";
+import { createBootstrapRemoteWait, isSupersededError } from "./remote-wait.ts";
+import { probeNetwork, waitForPlanNames } from "../../provision/first-boot/probe-network.ts";
 import {
   listFilesHiddenByMounts,
   probeLuksVolumes,
@@ -89,9 +92,19 @@ export async function runBootstrap(services: BootstrapServices): Promise<number>
 }
 
 function bootstrapOrInstall(services: BootstrapServices): Promise<BootstrapOutcome> {
-  if (services.boot.mode !== "live") return bootstrapFromDisk(services);
+  if (services.boot.mode !== "live") return bootstrapUntilNotSuperseded(services);
   const renewArgument = parseCmdline(services.cmdline).findLast(({ name }) => name === "corium.renew");
   return renewArgument ? renewOsFromLiveMedia(services, renewArgument.value ?? "") : installFromLive(services);
+}
+
+/** Starts again whenever the operator replaces the document or a secret while bootstrap waits for the network. */
+async function bootstrapUntilNotSuperseded(services: BootstrapServices): Promise<BootstrapOutcome> {
+  for (;;) {
+    const outcome = await bootstrapFromDisk(services);
+    if (outcome.ok || !isSupersededError(outcome.error)) return outcome;
+    outcome.run?.fail(formatError(outcome.error));
+    services.reporter.emit({ state: "running" });
+  }
 }
 
 async function bootstrapFromDisk(services: BootstrapServices): Promise<BootstrapOutcome> {
@@ -168,7 +181,12 @@ async function provision(
   const secrets = listSecretFields(document);
   // Forget any recorded CNI handover. The join step asks this document's cluster for it again.
   if (!hasStartedK0sInstall(services) && state.handover.done() !== undefined) state.handover.forget();
-  const planned = await inspectAndPlanBootstrap(services, document, found.sha256, secrets);
+  const waitForRemote = await createBootstrapRemoteWait(services, document, run);
+  const unresolved = await waitForPlanNames(host, document, waitForRemote);
+  if (!unresolved.ok) return unresolved;
+  for (const name of unresolved.value)
+    reporter.warn(`${name} does not resolve, so its address was not checked against the overlay's allowedIPs`);
+  const planned = await inspectAndPlanBootstrap(services, document, found.sha256, secrets, { waitForRemote });
   if (!planned.ok) return planned;
   const { plan, k0sVersion } = planned.value;
   for (const finding of plan.findings) if (finding.severity === "warning") reporter.warn(formatFinding(finding));
@@ -186,7 +204,11 @@ async function provision(
   }
   const storedAtMs = recordActiveDocument(services, found);
   const resolvedSecrets = inlineSecrets(secrets);
-  const ports = createNodePorts(services, document, secrets, resolvedSecrets, k0sVersion);
+  const ports = {
+    ...createNodePorts(services, document, secrets, resolvedSecrets, k0sVersion),
+    // This wait is a new one, because the document's file may have just been rewritten.
+    waitForRemote: await createBootstrapRemoteWait(services, document, run),
+  };
   const owned = [...plan.owned];
   const lossSinceMs = readNodeWideWipeConsentTimeMs(state);
   const storage = new Set(plan.steps.filter(({ kind }) => /^(disk|raid|luks):/.test(kind)).map(({ id }) => id));
@@ -222,8 +244,18 @@ export async function inspectAndPlanBootstrap(
   document: Document,
   documentSha256: string,
   secrets: readonly SecretField[],
-  options: { readonly isDry?: boolean; readonly skipsNetworkProbes?: boolean; readonly restored?: RestoreRecord } = {},
-): Promise<Result<{ readonly plan: BootstrapPlan; readonly k0sVersion: string }, AppError>> {
+  options: {
+    readonly isDry?: boolean;
+    readonly skipsNetworkProbes?: boolean;
+    readonly restored?: RestoreRecord;
+    readonly waitForRemote?: RemoteWait;
+  } = {},
+): Promise<
+  Result<
+    { readonly plan: BootstrapPlan; readonly k0sVersion: string; readonly isEndpointUnresolved: boolean },
+    AppError
+  >
+> {
   const { host, state, paths } = services;
   const facts = await readMachineFacts(host);
   if (!facts.ok) return facts;
@@ -235,7 +267,7 @@ export async function inspectAndPlanBootstrap(
     document.luks.length === 0
       ? undefined
       : await probeLuksVolumes(host, document, records, (spec) =>
-          resolvePassphraseWithoutWaiting(host, document, spec, secrets, options.isDry),
+          resolvePassphraseForPlan(host, document, spec, secrets, options),
         );
   if (volumes?.ok === false) return volumes;
   const hidden = await listFilesHiddenByMounts(host, document);
@@ -244,14 +276,15 @@ export async function inspectAndPlanBootstrap(
   if (!written.ok) return written;
   const hasRecord = hasStartedK0sInstall(services);
   const restored = options.restored ?? readRestoreRecord(state.meta);
+  const probes: NetworkConflictProbeResults =
+    options.skipsNetworkProbes === true
+      ? { responding: [] }
+      : await probeNetwork(host, document, facts.value, document.join === undefined && !hasRecord);
   const plan = planBootstrap({
     document,
     documentSha256,
     facts: options.isDry === true ? { ...facts.value, ...predictNetworkState(document, facts.value) } : facts.value,
-    probes:
-      options.skipsNetworkProbes === true
-        ? { responding: [] }
-        : await probeNetwork(host, document, facts.value, document.join === undefined && !hasRecord),
+    probes,
     ...records,
     replaced: state.replacements.done(),
     ...(volumes === undefined ? {} : { volumes: volumes.value }),
@@ -267,7 +300,11 @@ export async function inspectAndPlanBootstrap(
     ...(lossSinceMs === undefined ? {} : { ownLossSinceMs: lossSinceMs }),
     ...(restored === undefined ? {} : { restored }),
   });
-  return ok({ plan, k0sVersion: facts.value.k0sVersion ?? "" });
+  return ok({
+    plan,
+    k0sVersion: facts.value.k0sVersion ?? "",
+    isEndpointUnresolved: probes.endpointAddresses?.length === 0,
+  });
 }
 
 /**
@@ -290,20 +327,24 @@ async function findEarlierDocumentLeftovers(
   );
 }
 
-/** Returns a volume's passphrase if it is available without waiting. A dry run never fetches it from its source. */
-async function resolvePassphraseWithoutWaiting(
+/** Returns a volume's passphrase if its source has it now. A dry run never fetches it from its source. */
+async function resolvePassphraseForPlan(
   host: Host,
   document: Document,
   { name }: LuksSpec,
   secrets: readonly SecretField[],
-  isDry = false,
+  { isDry = false, waitForRemote }: { readonly isDry?: boolean; readonly waitForRemote?: RemoteWait },
 ): Promise<Result<Secret | undefined, AppError>> {
   const field = secrets.find(
     ({ path }) => path === `luks[${name}].passphrase` || path === `luks[${name}].passphraseFrom`,
   );
   if (field?.source === undefined || isDry) return ok(field?.inline);
   const { waitFor: _, ...source } = field.source;
-  const resolved = await resolveSecrets(host, [{ path: field.path, source }], { report: () => undefined, document });
+  const resolved = await resolveSecrets(host, [{ path: field.path, source }], {
+    report: () => undefined,
+    document,
+    waitForRemote,
+  });
   return resolved.ok ? ok(resolved.value.get(field.path)) : resolved;
 }
 
@@ -320,7 +361,7 @@ function createNodePorts(
   documentSecrets: readonly SecretField[],
   secrets: Map<string, Secret>,
   k0sVersion: string,
-): NodeStepDependencies {
+): Omit<NodeStepDependencies, "waitForRemote"> {
   const { host, state, reporter } = services;
   return {
     clockFloor: async () => ({ imageMs: await readImageBuildTimeMs(host), lastSeenMs: state.meta.timeFloorMs() }),

@@ -57,6 +57,7 @@ async function printFirstBootPlan(
   const executors = services.executors({
     clockFloor: async () => ({ imageMs: 0 }),
     clockConfirmed: () => undefined,
+    waitForRemote: async (attempt) => ok(await attempt()),
     warn: () => undefined,
     document,
     secretSources: new Map(),

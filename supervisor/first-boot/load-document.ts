@@ -18,6 +18,7 @@ import { isClockSynced, resolveSecrets } from "../../provision/first-boot/read-i
 import { type FirstBootNetworkDependencies, applyFirstBootNetwork } from "../../provision/first-boot/network.ts";
 import { hasNetworkSettings } from "../../render/network.ts";
 import { importSeedSecrets } from "../../provision/machine/store-secrets.ts";
+import { createBootstrapRemoteWait } from "./remote-wait.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 
 export interface ValidatedBootstrapDocument {
@@ -218,6 +219,7 @@ async function claimByDocument(services: BootstrapServices, document: Document):
     const resolved = await resolveSecrets(host, [field], {
       report,
       document,
+      waitForRemote: await createBootstrapRemoteWait(services, document),
       ...(services.signal && { signal: services.signal }),
     });
     if (!resolved.ok) return resolved;

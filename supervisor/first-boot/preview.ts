@@ -116,11 +116,12 @@ async function previewBootstrap(
   const secrets = await Promise.all(fields.map((field) => withLocalValue(services, field, given)));
   const planned = await inspectAndPlanBootstrap(services, document, "", secrets, { ...options, isDry: true });
   if (!planned.ok) return planned;
-  const { plan } = planned.value;
+  const { plan, isEndpointUnresolved } = planned.value;
+  const findings = isEndpointUnresolved ? plan.findings.map(allowForLateDns) : plan.findings;
   const invalidSecrets = fields.flatMap((field) => lintGivenSecret(services, document, field, given));
   return ok({
     disks: listDataDisks(document, plan),
-    findings: [...plan.findings.map((finding) => allowForUnknownLease(document, finding)), ...invalidSecrets],
+    findings: [...findings.map((finding) => allowForUnknownLease(document, finding)), ...invalidSecrets],
   });
 }
 
@@ -161,6 +162,11 @@ function lintGivenSecret(
     { severity: "error", code: "secret-invalid", path: field.path, message, ...(hint !== undefined && { hint }) },
   ];
 }
+
+const allowForLateDns = (finding: Finding): Finding =>
+  finding.code === "endpoint-elsewhere"
+    ? { ...finding, severity: "warning", hint: "the first boot waits until the name resolves" }
+    : finding;
 
 /** A new bond or VLAN gets its DHCP lease only at the first boot, so its subnet and its route cannot be checked yet. */
 function allowForUnknownLease({ links = [] }: Document, finding: Finding): Finding {

@@ -57,7 +57,7 @@ const WAITS: Readonly<Record<string, (host: Host, stop: () => void) => Partial<H
   }),
 };
 
-test.each(Object.entries(WAITS))("stops without a failure and resumes later when %s", async (_, makeWait) => {
+test.each(Object.entries(WAITS))("stops without a failure and resumes later when %s", async (name, makeWait) => {
   const node = createFirstBootMachine(WORKER);
   node.host.setHttp(fakeCluster().http);
   const { clock } = node.host;
@@ -73,7 +73,7 @@ test.each(Object.entries(WAITS))("stops without a failure and resumes later when
   expect(await runBootstrap({ ...services, host: { ...services.host, ...makeWait(services.host, stop) } })).toBe(1);
   // The fake clock advances with every sleep.
   expect(stoppedAtMs).toBe(clock.monotonicMs());
-  expect(readFakeBootstrapStatus(node)?.state).toBe("running");
+  expect(readFakeBootstrapStatus(node)?.state).toBe(name === "the cluster refuses connections" ? "waiting" : "running");
   expect(node.state.events.last().filter(({ severity }) => severity === "error")).toEqual([]);
   expect(node.state.operations.running()?.steps.map(({ state }) => state)).not.toContain("failed");
 

@@ -7,7 +7,7 @@ import type { RepositoryPasswords, VolumeKeysBody, VolumeRestorePlan } from "../
 import type { FirstBootDisk } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type NodePaths, isAtOrBelow } from "../../lib/core/paths.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { StepExecutor } from "../../lib/core/step.ts";
@@ -30,6 +30,7 @@ export interface FirstBootVolumeDependencies extends RepositoryDependencies {
 type KeyPorts = Omit<FirstBootVolumeDependencies, "openBucket">;
 
 const KEY_WAIT = { intervalMs: 500, timeoutMs: 30 * 60_000 };
+const DESTINATION_WAIT = { intervalMs: 5_000, timeoutMs: 30 * 60_000 };
 const RUN_AGAIN = "run the `cctl restore` or `cctl cluster apply` command again";
 
 const keysPath = ({ paths }: KeyPorts): string => `${paths.runDir}/volume-restore-keys.json`;
@@ -106,6 +107,12 @@ export function createVolumeRestoreExecutor(
   };
 }
 
+function findNetworkError(result: Result<unknown, AppError>): AppError | undefined {
+  let error = result.ok ? undefined : result.error;
+  while (error !== undefined && !hasErrorCode(error, "dns", "refused", "timeout", "unreachable")) error = error.cause;
+  return error;
+}
+
 async function unlockAndRestore(
   ports: FirstBootVolumeDependencies,
   document: Document,
@@ -117,7 +124,16 @@ async function unlockAndRestore(
     const { mode = record.mode, passwords = {} } = keys ?? {};
     const request = { document, scope: record.scope, mode, passwords, stage: "first-boot" } as const;
     report("looking for the copies of the volumes");
-    const plan = await planMachineRestore(ports, request);
+    const plan = await pollUntil(
+      ports.host.clock,
+      {
+        ...DESTINATION_WAIT,
+        onWait: (result) =>
+          report(`waiting up to 30 min for the backup destination: ${findNetworkError(result)?.message}`),
+      },
+      () => planMachineRestore(ports, request),
+      (result) => findNetworkError(result) === undefined,
+    );
     if (!plan.ok) return plan;
     const { locked } = plan.value;
     if (locked.length === 0) return executeMachineRestore(ports, request, plan.value, report);

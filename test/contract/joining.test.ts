@@ -10,6 +10,7 @@ import { createRealHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { queryClusterMembership } from "../../k0s/membership/query.ts";
+import { createRemoteWait } from "../../provision/first-boot/remote-wait.ts";
 import { checkClusterAcceptsNode } from "../../provision/first-boot/join/query.ts";
 import type { JoiningNodeIdentity } from "../../provision/first-boot/join/check.ts";
 import { testNeeding } from "../runner/needs.ts";
@@ -61,7 +62,11 @@ async function checkJoin(
   joining: Partial<JoiningNodeIdentity> & { readonly node: string },
 ): Promise<string> {
   const options = { token: new Secret("join.token", text), joining: { machineId: "another", ...joining } };
-  const result = await checkClusterAcceptsNode(host, options, () => undefined);
+  const result = await checkClusterAcceptsNode(
+    host,
+    options,
+    createRemoteWait(host.clock, { onWait: () => undefined }),
+  );
   return result.ok ? (result.value ?? "free") : formatError(result.error);
 }
 

@@ -20,6 +20,7 @@ import { formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { issueTemporaryAdminCert } from "../../lib/pki/issue-joining.ts";
+import { createRemoteWait } from "../../provision/first-boot/remote-wait.ts";
 import { checkClusterAcceptsNode } from "../../provision/first-boot/join/query.ts";
 import { isKubernetesApiResponding } from "../../provision/first-boot/probe-network.ts";
 import { parseJoinToken } from "../../config/token.ts";
@@ -280,7 +281,11 @@ describe("with a worker's join token", () => {
   };
   const checkJoin = async (joinToken: Secret, name: string): Promise<string> => {
     const request = { token: joinToken, joining: { node: name, machineId: "own" } };
-    const result = await checkClusterAcceptsNode(cluster.host, request, () => undefined);
+    const result = await checkClusterAcceptsNode(
+      cluster.host,
+      request,
+      createRemoteWait(cluster.host.clock, { onWait: () => undefined }),
+    );
     return result.ok ? (result.value ?? "free") : formatError(result.error);
   };
 

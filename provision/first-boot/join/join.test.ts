@@ -7,6 +7,7 @@ import type { CertificateAndKey } from "../../../lib/pki/model.ts";
 import { type FakeCluster, fakeCluster } from "../../../test/support/fake-cluster.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { createFakeJoinToken } from "../../../test/support/first-boot.ts";
+import { createRemoteWait } from "../remote-wait.ts";
 import { checkClusterAcceptsNode } from "./query.ts";
 import { type JoiningNodeIdentity, checkEtcdMemberConflict, checkNodeNameConflict } from "./check.ts";
 
@@ -31,9 +32,8 @@ async function runJoinCheck(role: "worker" | "controller", change: (cluster: Fak
   const [user, port] = role === "worker" ? ["kubelet-bootstrap", 6443] : ["controller-bootstrap", 9443];
   const text = createFakeJoinToken(user, authority.certificate, `https://192.0.2.10:${port}`);
   const messages: string[] = [];
-  const result = await checkClusterAcceptsNode(host, { token: new Secret("join.token", text), joining }, (message) => {
-    messages.push(message);
-  });
+  const waitFor = createRemoteWait(host.clock, { onWait: (message) => void messages.push(message) });
+  const result = await checkClusterAcceptsNode(host, { token: new Secret("join.token", text), joining }, waitFor);
   const said = result.ok ? (result.value ?? "free") : formatError(result.error);
   expect(said + messages.join("\n")).not.toContain("0123456789abcdef");
   return { said, messages, asked: cluster.asked };

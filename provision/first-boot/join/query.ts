@@ -15,6 +15,7 @@ import { ok } from "../../../lib/core/result.ts";
 import { Secret } from "../../../lib/core/secret.ts";
 import { issueTemporaryAdminCert, createKubeletCsr } from "../../../lib/pki/issue-joining.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
+import type { RemoteWait } from "../remote-wait.ts";
 import {
   type JoiningNodeIdentity,
   checkEtcdMemberConflict,
@@ -23,12 +24,7 @@ import {
   findMinorVersionMismatch,
 } from "./check.ts";
 
-/**
- * The wait is long because the first controller may still be booting. Nothing has changed on this node yet, so retrying
- * is safe.
- */
-const MAX_WAIT_MS = 30 * 60_000;
-const POLL_MS = 5_000;
+const TOKEN_CACHE_DELAY_MS = 5_000;
 const REQUEST_TIMEOUT_MS = 10_000;
 /** The cluster normally approves a kubelet's certificate request within a second or two. */
 const SIGNING_POLLING = { intervalMs: 200, timeoutMs: 30_000 };
@@ -67,48 +63,37 @@ interface JoinRequest {
 
 /**
  * Checks with the cluster that this node may join under its name. Resolves to undefined if the name is free, or to a
- * warning if that cannot be determined.
+ * warning if that cannot be determined. The node cannot do without its cluster, so the wait for it has no limit.
  */
 export async function checkClusterAcceptsNode(
   host: Host,
   request: JoinRequest,
-  report: (message: string) => void,
+  waitFor: RemoteWait,
 ): Promise<Result<string | undefined, AppError>> {
   const { joining } = request;
   const token = parseJoinToken(request.token.reveal());
   if (token === undefined) return fail("secret-form", "the join token is malformed");
   const sameDirectory = checkKubeletDirectory(token, joining);
   if (!sameDirectory.ok) return sameDirectory;
-  const deadlineMs = host.clock.monotonicMs() + MAX_WAIT_MS;
-  let wasRefused = false;
-  for (;;) {
-    const outcome = await (token.role === "worker"
-      ? checkAsWorker(host, token, joining)
-      : checkAsController(host, token, request));
-    // An API server reads tokens from a cache, which may lack one that another controller has just created.
-    if (
-      outcome.kind === "told" &&
-      !outcome.verdict.ok &&
-      outcome.verdict.error.code === "join-refused" &&
-      !wasRefused
-    ) {
-      wasRefused = true;
-      await host.clock.sleep(POLL_MS);
-      continue;
-    }
-    if (outcome.kind === "told") return outcome.verdict.ok ? ok(undefined) : outcome.verdict;
-    if (outcome.kind === "unknown") {
-      return ok(`could not check whether a node named '${joining.node}' already exists in the cluster: ${outcome.why}`);
-    }
-    if (host.clock.monotonicMs() >= deadlineMs) {
-      return fail("join-silent", `timed out after 30 min waiting for the cluster to respond: ${outcome.why}`, {
-        hint: "nothing was changed; run `cctl retry` once the cluster is reachable, or use a join token from another controller",
-      });
-    }
-    report(`waiting for the cluster to respond: ${outcome.why}`);
-    await host.clock.sleep(POLL_MS);
+  const query = () =>
+    waitFor(
+      () => (token.role === "worker" ? checkAsWorker(host, token, joining) : checkAsController(host, token, request)),
+      (outcome) => (outcome.kind === "later" ? `waiting for the cluster to respond: ${outcome.why}` : undefined),
+    );
+  let outcome = await query();
+  // An API server reads tokens from a cache, which may lack one that another controller has just created.
+  if (outcome.ok && isTokenRefused(outcome.value)) {
+    await host.clock.sleep(TOKEN_CACHE_DELAY_MS);
+    outcome = await query();
   }
+  if (!outcome.ok) return outcome;
+  const { value } = outcome;
+  if (value.kind === "told") return value.verdict.ok ? ok(undefined) : value.verdict;
+  return ok(`could not check whether a node named '${joining.node}' already exists in the cluster: ${value.why}`);
 }
+
+const isTokenRefused = (outcome: CheckOutcome): boolean =>
+  outcome.kind === "told" && !outcome.verdict.ok && outcome.verdict.error.code === "join-refused";
 
 /**
  * Uses the worker token to get a kubelet certificate signed, then uses that certificate to read the Node with this
