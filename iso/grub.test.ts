@@ -135,6 +135,12 @@ describe("GRUB configuration", () => {
 });
 
 describe("iPXE script", () => {
+  test("asks for DHCP again if there is no response", () => {
+    const text = renderIpxeScript({ ...image, sha256: "00", isBaked: false, args: "" });
+    expect(text).toContain("\n:network\nisset ${netX/ip} || dhcp || goto offline\n");
+    expect(text).toMatch(/\ngoto again\n:offline\necho .*\nsleep 5\ngoto network\n/);
+  });
+
   test("retries every failed download and prints its URL", () => {
     const text = renderIpxeScript({ ...image, sha256: "cd".repeat(32), isBaked: true, args: "corium.ntp=10.0.0.1" });
     const fetches = text.split("\n").filter((line) => /^(kernel|initrd|boot)\b/.test(line));

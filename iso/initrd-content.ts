@@ -27,6 +27,7 @@ export function checkInitrdContents(contents: ReadonlyMap<string, number>, mdadm
   const paths = [...contents.keys()];
   const required = [
     "scripts/corium",
+    "scripts/corium-network",
     "etc/corium/kept",
     "/dmsetup",
     "/e2fsck",

@@ -13,7 +13,8 @@ export function renderIpxeScript(
 # \`base\`, the URL of the directory that contains root.squashfs, with a trailing slash, and \`overlay\`, the URL of an extra initrd.
 # \`args\` replaces the arguments that the image was built with, and \`extra-args\` adds to them.
 # \`consoles\` replaces the default consoles (set consoles console=tty0).
-isset \${netX/ip} || dhcp
+:network
+isset \${netX/ip} || dhcp || goto offline
 isset \${overlay} && set overlay-arg initrd=overlay.img ||
 isset \${base} || set base \${cwduri}
 isset \${consoles} || set consoles ${defaultConsolesOf(image.architecture)}
@@ -31,5 +32,9 @@ echo Failed to load Corium from \${cwduri}: \${errno}; retrying in 5 seconds
 echo (2d0c613b with https:// means that this iPXE does not trust the server certificate: use http://, the files are checked by hash)
 sleep 5
 goto again
+:offline
+echo Failed to get an address by DHCP; retrying in 5 seconds
+sleep 5
+goto network
 `;
 }
