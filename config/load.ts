@@ -28,6 +28,8 @@ export interface ParseDocumentOptions {
    * already runs.
    */
   readonly nowMs: number;
+  /** Accepts an operator CA that is not valid yet. Set it only if first boot will wait for that CA's start date. */
+  readonly allowsFutureCa?: boolean;
   /** The k0s versions that this release supports. If omitted, there is no warning about an unlisted version. */
   readonly k0sVersions?: readonly string[];
 }
@@ -130,6 +132,7 @@ function checkRules(
   const context: ValidationRuleContext = {
     draft: removeInvalidValues(value, errors) as PartiallyValidDocument,
     nowMs: options.nowMs,
+    allowsFutureCa: options.allowsFutureCa === true,
     isRunning: Number.isNaN(options.nowMs),
     ...(options.k0sVersions === undefined ? {} : { k0sVersions: options.k0sVersions }),
     given: (path) => getValueAtPath(value, path) !== undefined,

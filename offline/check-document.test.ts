@@ -33,7 +33,7 @@ describe("a k0s version that is not in the release's lock file", () => {
     expect(check(`role: single\nkubernetes: {version: ${k0sVersionLock.default}}\n`)).toEqual([]);
   });
 
-  const warningsOnNode = (origin: string): readonly string[] => {
+  const warningsOnNode = async (origin: string): Promise<readonly string[]> => {
     const warnings: string[] = [];
     const reporter = {
       emit: () => {},
@@ -41,7 +41,7 @@ describe("a k0s version that is not in the release's lock file", () => {
       flush: () => Promise.resolve(),
     };
     const found = { kind: "found", origin, sha256: "", pinned: false, notes: [] } as const;
-    const read = validateFoundDocument(
+    const read = await validateFoundDocument(
       { host: fakeHost({ nowMs }), reporter },
       { ...found, text: `users: [{name: ops}]\ncorium:\n  ${text.replaceAll("\n", "\n  ").trimEnd()}\n` },
     );
@@ -49,12 +49,12 @@ describe("a k0s version that is not in the release's lock file", () => {
     return warnings.map((line) => line.split(": ").slice(0, 3).join(" "));
   };
 
-  test("produces the same warning on the node, along with one for keys that only cloud-init handles", () => {
-    expect(warningsOnNode("/x/user-data")).toEqual([
+  test("produces the same warning on the node, along with one for keys that only cloud-init handles", async () => {
+    expect(await warningsOnNode("/x/user-data")).toEqual([
       "/x/user-data:1:1 warning keys outside corium",
       "/x/user-data:5:14 warning kubernetes.version",
     ]);
-    expect(warningsOnNode(CLOUD_INIT_MERGED_CONFIG_PATH)).toEqual([
+    expect(await warningsOnNode(CLOUD_INIT_MERGED_CONFIG_PATH)).toEqual([
       `${CLOUD_INIT_MERGED_CONFIG_PATH}:5:14 warning kubernetes.version`,
     ]);
   });

@@ -55,6 +55,6 @@ function checkOperatorCa(context: ValidationRuleContext, pem: string): void {
   else if (!certificate.canSign) context.report(path, crossFieldValidationMessages.caNoCertSign());
   else if (certificate.validToMs < nowMs)
     context.report(path, crossFieldValidationMessages.caExpired(date(certificate.validToMs), date(nowMs)));
-  else if (certificate.validFromMs > nowMs)
+  else if (certificate.validFromMs > nowMs && !context.allowsFutureCa)
     context.report(path, crossFieldValidationMessages.caNotYet(date(certificate.validFromMs), date(nowMs)));
 }

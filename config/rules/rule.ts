@@ -14,6 +14,8 @@ export interface ValidationRuleContext {
   readonly draft: PartiallyValidDocument;
   /** The caller's current time, used to check certificate validity. */
   readonly nowMs: number;
+  /** True if the caller waits for the operator CA's start date instead of refusing the document. */
+  readonly allowsFutureCa: boolean;
   /** True if the node already runs this document. Rules must then accept whatever an earlier release accepted. */
   readonly isRunning: boolean;
   /** The k0s versions that this release supports, if the caller knows them. */

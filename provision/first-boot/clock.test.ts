@@ -1,6 +1,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { withTimeline } from "../../test/support/timeline.ts";
 import { evaluateClock, ntpSyncWaitMs } from "./clock.ts";
 import { waitForClock } from "./read-inputs.ts";
 
@@ -79,6 +80,15 @@ describe("waiting for the clock", () => {
     messages.length = 0;
     expect((await waitForClock(host, { imageMs: at2026 - 1000 }, { report })).ok).toBe(true);
     expect(messages).toEqual([]);
+  });
+
+  test("gives NTP its two minutes from the time when the network came up", async () => {
+    const host = fakeHost({ nowMs: at2026, programs: { timedatectl: () => "no\n" } });
+    await host.clock.sleep(10 * ntpSyncWaitMs);
+    host.put("/run/systemd/netif/state", "OPER_STATE=routable\n");
+    const late = withTimeline(host, [[100, () => host.put("/run/systemd/timesync/synchronized", "")]]);
+    const result = await waitForClock(late, { imageMs: at2026 }, { report: () => undefined });
+    expect(result).toEqual({ ok: true, value: undefined });
   });
 
   test("stops waiting once a future time that was confirmed by mistake is corrected", async () => {

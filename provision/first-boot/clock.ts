@@ -28,6 +28,8 @@ export const getClockFloorMs = (floor: EarliestPlausibleTime): number => Math.ma
  */
 export const WRONG_CLOCK_MESSAGE_PREFIX = "waiting for the right time";
 
+export const SET_TIME_HINT = "set an NTP server (corium.ntp=), press s on the console or run 'cctl time set'";
+
 export function evaluateClock(input: {
   readonly nowMs: number;
   readonly floor: EarliestPlausibleTime;
@@ -37,18 +39,17 @@ export function evaluateClock(input: {
 }): ClockVerdict {
   const floor = getClockFloorMs(input.floor);
   const now = formatIsoMinute(input.nowMs);
-  const hint = "set an NTP server (corium.ntp=), press s on the console or run 'cctl time set'";
   if (input.nowMs < floor) {
     return {
       kind: "wait",
-      message: `${WRONG_CLOCK_MESSAGE_PREFIX}: the clock reads ${now}, but it must be after ${formatIsoMinute(floor)}; ${hint}`,
+      message: `${WRONG_CLOCK_MESSAGE_PREFIX}: the clock reads ${now}, but it must be after ${formatIsoMinute(floor)}; ${SET_TIME_HINT}`,
     };
   }
   if (input.isSynced) return { kind: "ok" };
   if (input.nowMs > floor + maxPlausibleAgeMs) {
     return {
       kind: "wait",
-      message: `${WRONG_CLOCK_MESSAGE_PREFIX}: the clock reads ${now}, implausibly long after ${formatIsoMinute(floor)}; ${hint}`,
+      message: `${WRONG_CLOCK_MESSAGE_PREFIX}: the clock reads ${now}, implausibly long after ${formatIsoMinute(floor)}; ${SET_TIME_HINT}`,
     };
   }
   if (input.waitedMs < ntpSyncWaitMs) {
@@ -63,7 +64,7 @@ export function evaluateClock(input: {
 }
 
 /** Formats a time to the minute, because a message that changes every second would flood a serial console. */
-function formatIsoMinute(ms: number): string {
+export function formatIsoMinute(ms: number): string {
   const text = Number.isFinite(ms) && Math.abs(ms) < 8.64e15 ? new Date(ms).toISOString() : String(ms);
   return text.replace(/:\d\d\.\d+Z$/, "Z");
 }

@@ -16,7 +16,9 @@ import { Secret } from "../../lib/core/secret.ts";
 import { redactUrl } from "../../lib/core/redact-url.ts";
 import { choosePauseMs, pollUntil } from "../../lib/wait/poll.ts";
 import { parseDuration } from "../../config/duration.ts";
+import { findDateError, waitForRemoteAndTime } from "./certificate-dates.ts";
 import { evaluateClock } from "./clock.ts";
+import { isClockSynced } from "../machine/read-clock.ts";
 import { parseMemTotalBytes, parseNameservers } from "../machine/facts.ts";
 import {
   secretRetryBackoffMs,
@@ -79,28 +81,6 @@ async function findOldK0sData(host: Host): Promise<Result<readonly string[], App
   return ok(found);
 }
 
-/**
- * Returns the image's build time, a lower bound for the clock. systemd stores it as a file's mtime
- * (systemd-timesyncd(8), "clock-epoch").
- */
-export async function readImageBuildTimeMs(host: Host): Promise<number> {
-  for (const path of ["/usr/lib/clock-epoch", "/usr/lib/os-release"]) {
-    const stat = await host.files.stat(path);
-    if (stat.ok && stat.value !== null) return stat.value.mtimeMs;
-  }
-  return 0;
-}
-
-export async function isClockSynced(host: Host): Promise<boolean> {
-  const flag = await host.files.stat("/run/systemd/timesync/synchronized");
-  if (flag.ok && flag.value !== null) return true;
-  const result = await host.exec({
-    argv: ["timedatectl", "show", "-p", "NTPSynchronized", "--value"],
-    timeoutMs: 10_000,
-  });
-  return result.stdout.trim() === "yes";
-}
-
 export interface BootstrapWaitOptions {
   /** This callback receives progress messages. It is called only when the message changes. */
   readonly report: (message: string) => void;
@@ -117,8 +97,9 @@ export async function waitForClock(
   { report, signal }: BootstrapWaitOptions,
   shouldRestartWait = false,
 ): Promise<Result<string | undefined, AppError>> {
-  // The wait normally counts from boot, because NTP has been trying since then. A retry therefore does not wait again.
-  const sinceMs = shouldRestartWait ? host.clock.monotonicMs() : 0;
+  // The wait normally counts from when the network came up, because NTP has been trying since then. A retry therefore
+  // does not wait again.
+  const sinceMs = shouldRestartWait ? host.clock.monotonicMs() : await readLastNetworkChangeMs(host);
   let lastMessage = "";
   for (;;) {
     const startedMs = host.clock.monotonicMs();
@@ -135,6 +116,16 @@ export async function waitForClock(
     await host.clock.sleep(choosePauseMs(host.clock.monotonicMs() - startedMs, pollMs, maxPollMs), signal);
     if (signal?.aborted === true) return fail("stopped", "interrupted while waiting for the clock to be set");
   }
+}
+
+/** networkd replaces this file when the machine goes online or offline, or gets other DNS or NTP servers. */
+const NETWORKD_STATE_PATH = "/run/systemd/netif/state";
+
+/** Returns the time of that file's last change in milliseconds since boot, or 0 if it is unknown. */
+async function readLastNetworkChangeMs({ files, clock }: Host): Promise<number> {
+  const stat = await files.stat(NETWORKD_STATE_PATH);
+  if (!stat.ok || stat.value === null) return 0;
+  return Math.max(0, clock.monotonicMs() - Math.max(0, clock.nowMs() - stat.value.mtimeMs));
 }
 
 export interface SecretSourceField {
@@ -199,8 +190,11 @@ async function waitForSecretServers(
   if (waitForRemote === undefined) return ok(responses);
   for (const field of fields) {
     if (field.source.url === undefined || (await readStoredSecret(host, field)) !== "") continue;
-    const response = await waitForRemote(
+    const response = await waitForRemoteAndTime(
+      host,
+      waitForRemote,
       () => attemptSecret(host, field, document),
+      (outcome) => (outcome.kind === "value" ? undefined : findDateError(outcome.error)),
       (outcome) =>
         outcome.kind === "later" && outcome.error.code === "secret-fetch"
           ? `waiting for the server of ${field.path}: ${(outcome.error.cause ?? outcome.error).message}`

@@ -14,6 +14,7 @@ import type { SecretSourceField } from "./read-inputs.ts";
 import type { RecordAppliedConfigStep, FirstBootNodeStep } from "./model.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
+import { checkAtRightTime } from "./certificate-dates.ts";
 import { resolveSecrets, waitForClock } from "./read-inputs.ts";
 import { staleConfigCleanupExecutor } from "./earlier/remove.ts";
 import { checkClusterAcceptsNode } from "./join/query.ts";
@@ -86,7 +87,7 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
         const resolved = await resolveSecrets(host, fields, { report, document, waitForRemote });
         if (!resolved.ok) return resolved;
         for (const [path, secret] of resolved.value) {
-          const checked = ports.checkSecret(path, secret);
+          const checked = await checkAtRightTime(host, waitForRemote, () => ports.checkSecret(path, secret));
           if (!checked.ok) return checked;
           if (checked.value !== undefined) ports.warn(checked.value);
           ports.noteSecret(path, secret);

@@ -17,7 +17,7 @@ import { formatPlanSteps } from "../../provision/first-boot/plan.ts";
 import { createRestoreExecutors } from "../restore/datastore/first-boot.ts";
 import { inspectAndPlanBootstrap } from "./bootstrap.ts";
 import { inspectAndPlanInstall } from "./install.ts";
-import { findProvisioningBlocker, validateFoundDocument } from "./load-document.ts";
+import { findDateBlocker, findProvisioningBlocker, validateFoundDocument } from "./load-document.ts";
 import { formatWarningLine } from "../node/bootstrap-status.ts";
 
 export async function printBootstrapDryRun(services: BootstrapServices, io: CommandIo): Promise<number> {
@@ -33,9 +33,11 @@ export async function printBootstrapDryRun(services: BootstrapServices, io: Comm
     ...services,
     reporter: { ...services.reporter, warn: (text: string) => io.err(`${formatWarningLine(text)}\n`) },
   };
-  const obtained = validateFoundDocument(quiet, source);
+  const obtained = await validateFoundDocument(quiet, source);
   if (!obtained.ok) return reportError(io, obtained.error);
   io.out(`document: ${source.origin} (sha256 ${source.sha256})\n`);
+  const dates = await findDateBlocker(services, obtained.value);
+  if (dates.ok && dates.value !== undefined) io.out(`${dates.value}\n`);
   return services.boot.mode === "live"
     ? printInstallPlan(services, obtained.value, io)
     : printFirstBootPlan(services, obtained.value, io);

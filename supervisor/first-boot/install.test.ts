@@ -10,6 +10,9 @@ import { fail } from "../../lib/core/app-error.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
+import { withTimeline } from "../../test/support/timeline.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { getRecordedInventory } from "../../test/machines/machines.ts";
 import { derivePartitionUuids } from "../../boot/uuids.ts";
@@ -126,6 +129,23 @@ const unrelatedUsbDrive: FakeMedium = { filesystem: "vfat", label: "HOLIDAY", fi
 const installDocument = "role: single\ninstall: {disk: {serial: A}}\n";
 
 describe("a live system", () => {
+  test.each([
+    ["waits for the right time before it installs", "", ["waiting for the right time", 0]],
+    ["leaves the wait to first boot if the document names NTP servers", "time: {servers: [ntp.example]}\n", undefined],
+  ])("with a CA that is newer than the clock, %s", async (_, more, expected) => {
+    const nowMs = Date.UTC(2026, 5, 1);
+    const { certificate } = await createOperatorCa({ commonName: "ca", nowMs, random: realRandom });
+    const system = createLiveSystem(`${installDocument}${more}api: {operatorCA: ${JSON.stringify(certificate)}}\n`);
+    let seen: unknown;
+    const setClock = (): void => {
+      seen = [system.status()?.message?.split(":")[0], system.done.length];
+      system.host.setNow(nowMs);
+    };
+    const host = withTimeline(system.host, [[5, setClock]]);
+    expect(await runBootstrap({ ...system.services, host, readInventory: readLargeDisks })).toBe(0);
+    expect([seen, system.rebooted()]).toEqual([expected, true]);
+  });
+
   test("installs with a warning if it cannot keep a kernel argument", async () => {
     const system = createLiveSystem(installDocument);
     const cmdline = 'corium.mode=live acpi_osi="Windows 2020"';

@@ -32,7 +32,7 @@ import { chooseInstallRecoveryKey } from "../encryption/recovery-key.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
 import { readImageK0sVersion } from "../../provision/machine/k0s-version.ts";
 import { createLiveStateCopier } from "./carry-over.ts";
-import { findAndValidateDocument, planFindingsToError } from "./load-document.ts";
+import { findInstallDocument, planFindingsToError } from "./load-document.ts";
 import { readWipeOwnConsent, createWipeConsentPredicate, consumeWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import {
   startOrResumeBootstrapOperation,
@@ -52,7 +52,7 @@ export async function installFromLive(services: BootstrapServices): Promise<Boot
   const { reporter } = services;
   const seeded = await applySeedSettings(services);
   if (!seeded.ok) return bootstrapFailure(seeded.error);
-  const obtained = await findAndValidateDocument(services);
+  const obtained = await findInstallDocument(services);
   if (!obtained.ok) return bootstrapFailure(obtained.error);
   if (obtained.value.document === undefined) {
     const { looked } = obtained.value;

@@ -8,13 +8,18 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { BootstrapServices, FoundDocument } from "./bootstrap-services.ts";
 import { CLOUD_INIT_MERGED_CONFIG_PATH } from "../../config/find-document.ts";
-import { parseDocument } from "../../config/load.ts";
-import { listedK0sVersions } from "../../k0s/lock.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
-import { formatFinding } from "../../lib/core/finding.ts";
+import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
-import { isClockSynced, resolveSecrets } from "../../provision/first-boot/read-inputs.ts";
+import {
+  findDateError,
+  checkAtRightTime,
+  parseFirstBootDocument,
+  attemptWithClockCheck,
+} from "../../provision/first-boot/certificate-dates.ts";
+import { resolveSecrets } from "../../provision/first-boot/read-inputs.ts";
+import { isClockSynced } from "../../provision/machine/read-clock.ts";
 import { type FirstBootNetworkDependencies, applyFirstBootNetwork } from "../../provision/first-boot/network.ts";
 import { hasNetworkSettings } from "../../render/network.ts";
 import { importSeedSecrets } from "../../provision/machine/store-secrets.ts";
@@ -24,6 +29,8 @@ import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 export interface ValidatedBootstrapDocument {
   readonly document: Document;
   readonly found: FoundDocument;
+  /** Set if a certificate in the document was not valid by the clock, so that its dates must be checked again. */
+  readonly awaitsTime?: true;
 }
 
 /** The result when no source has a document. `looked` lists the locations that were searched. */
@@ -60,7 +67,11 @@ export async function findAndValidateDocument(
 ): Promise<Result<ValidatedBootstrapDocument | DocumentNotFound, AppError>> {
   const { host, reporter, signal } = services;
   for (;;) {
-    const source = await services.findDocument();
+    const { outcome: source, timeWaitMessage } = await attemptWithClockCheck(
+      host,
+      () => services.findDocument(),
+      (result) => (result.kind === "failed" ? findDateError(result.error) : undefined),
+    );
     // Report the notes even if no document was found, because a misspelled kernel argument may be the reason.
     for (const note of source.notes) reporter.warn(note);
     if (source.kind === "none") return ok({ looked: source.looked ?? [] });
@@ -68,28 +79,39 @@ export async function findAndValidateDocument(
       const taken = await importSeedSecrets(host, source.secrets);
       return taken.ok ? validateFoundDocument(services, source) : taken;
     }
-    if (!source.retryable) return err(source.error);
-    reporter.emit({ state: "waiting", message: `waiting for the document: ${formatErrorChain(source.error)}` });
+    if (!source.retryable && timeWaitMessage === undefined) return err(source.error);
+    const message = timeWaitMessage ?? `waiting for the document: ${formatErrorChain(source.error)}`;
+    reporter.emit({ state: "waiting", message });
     await host.clock.sleep(retryMs, signal);
     if (signal?.aborted === true) return fail("stopped", "stopped while waiting for the document");
   }
 }
 
-export function validateFoundDocument(
+export async function validateFoundDocument(
   services: Pick<BootstrapServices, "host" | "reporter">,
   found: FoundDocument,
-): Result<ValidatedBootstrapDocument, AppError> {
-  const { findings, document } = parseDocument(found.text, {
-    file: found.origin,
-    nowMs: services.host.clock.nowMs(),
-    k0sVersions: listedK0sVersions,
-  });
+): Promise<Result<ValidatedBootstrapDocument, AppError>> {
+  const { findings, document, timeWaitMessage } = await parseFirstBootDocument(services.host, found.text, found.origin);
   const isHandledByCloudInit = found.origin === CLOUD_INIT_MERGED_CONFIG_PATH;
   for (const finding of findings) {
     if (finding.severity !== "warning" || (finding.code === "foreign-keys" && isHandledByCloudInit)) continue;
     services.reporter.warn(formatFinding(finding));
   }
-  if (document !== undefined) return ok({ document, found });
+  if (document === undefined) return invalidDocumentFailure(found, findings);
+  return ok({ document, found, ...(timeWaitMessage !== undefined && { awaitsTime: true }) });
+}
+
+/** Checks the dates in the document again. Returns a message while they do not agree with the clock. */
+export async function findDateBlocker(
+  { host }: Pick<BootstrapServices, "host">,
+  { found, awaitsTime }: ValidatedBootstrapDocument,
+): Promise<Result<string | undefined, AppError>> {
+  if (awaitsTime === undefined) return ok(undefined);
+  const { findings, document, timeWaitMessage } = await parseFirstBootDocument(host, found.text, found.origin);
+  return document === undefined ? invalidDocumentFailure(found, findings) : ok(timeWaitMessage);
+}
+
+function invalidDocumentFailure(found: FoundDocument, findings: readonly Finding[]): Result<never, AppError> {
   const problems = findings.filter((finding) => finding.severity === "error");
   return fail("invalid-document", `the document from ${found.origin} is invalid; nothing was changed`, {
     details: problems.flatMap((finding) => formatFinding(finding).split("\n")),
@@ -106,13 +128,9 @@ export async function waitUntilProvisioningAllowed(
   services: BootstrapServices,
   first: ValidatedBootstrapDocument,
 ): Promise<Result<ValidatedBootstrapDocument, AppError>> {
-  const { host, paths, reporter, signal } = services;
+  const { host, reporter, signal } = services;
   let current = first;
-  const readConfigText = async (): Promise<string> => {
-    const text = await host.files.readText(paths.config, { maxBytes: 2_097_152 });
-    return text.ok ? text.value : "";
-  };
-  let lastText = await readConfigText();
+  let lastText = await readConfigText(services);
   let hasWaited = false;
   let networkAppliedFor: ValidatedBootstrapDocument | undefined;
   for (;;) {
@@ -124,13 +142,17 @@ export async function waitUntilProvisioningAllowed(
     networkAppliedFor = current;
     const claimed = await claimByDocument(services, current.document);
     if (!claimed.ok) return claimed;
-    const blocker = findProvisioningBlocker(services, current) ?? (await findTimeSyncBlocker(services, current));
+    // The dates are checked after the network is up, because only the document's network may reach an NTP server.
+    const dates = await findDateBlocker(services, current);
+    if (!dates.ok) return dates;
+    const blocker =
+      dates.value ?? findProvisioningBlocker(services, current) ?? (await findTimeSyncBlocker(services, current));
     if (blocker === undefined) return hasWaited ? reloadDocument(services, current) : ok(current);
     hasWaited = true;
     reporter.emit({ state: "waiting", message: blocker });
     await host.clock.sleep(pollMs, signal);
     if (signal?.aborted === true) return fail("stopped", "stopped while waiting for a claim or a document");
-    const currentText = await readConfigText();
+    const currentText = await readConfigText(services);
     if (currentText === lastText) continue;
     lastText = currentText;
     const next = await reloadDocument(services, current);
@@ -151,7 +173,8 @@ async function reloadDocument(
   // An unchanged document has already passed the checks. A different one may have to wait for its own reasons.
   if (reloaded.value.found.sha256 === current.found.sha256) return ok(reloaded.value);
   const isNetworkSet = [current, reloaded.value].some(({ document }) => hasNetworkSettings(document));
-  const canProceed = findProvisioningBlocker(services, reloaded.value) === undefined && !isNetworkSet;
+  const canProceed =
+    findProvisioningBlocker(services, reloaded.value) === undefined && !isNetworkSet && !reloaded.value.awaitsTime;
   return canProceed ? ok(reloaded.value) : waitUntilProvisioningAllowed(services, reloaded.value);
 }
 
@@ -205,7 +228,10 @@ export function findProvisioningBlocker(
   return undefined;
 }
 
-/** Claims the node for the operator CA in the document. An existing claim is never replaced. */
+/**
+ * Claims the node for the operator CA in the document. An existing claim is never replaced. A CA that is not valid yet
+ * claims the node, so that its owner can see the wait and set the clock. One that seems to have expired does not.
+ */
 async function claimByDocument(services: BootstrapServices, document: Document): Promise<Result<void, AppError>> {
   const { host, state, reporter } = services;
   // A node that was reset cannot be claimed by its own document. An operator must claim it with the claim code.
@@ -226,9 +252,10 @@ async function claimByDocument(services: BootstrapServices, document: Document):
     pem = resolved.value.get(field.path)?.reveal();
   }
   if (pem === undefined) return ok(undefined);
-  const atMs = host.clock.nowMs();
-  const authority = validateNewOperatorCa(pem, atMs);
+  const waitFor = await createBootstrapRemoteWait(services, document);
+  const authority = await checkAtRightTime(host, waitFor, () => validateNewOperatorCa(pem, host.clock.nowMs()));
   if (!authority.ok) return authority;
+  const atMs = host.clock.nowMs();
   const { fingerprint } = authority.value;
   const recorded = state.claim.record({ operatorCA: pem, fingerprint, atMs, by: "document" });
   // An enrollment won the race. The node now has an owner, which is all that this function needs.
@@ -240,6 +267,36 @@ async function claimByDocument(services: BootstrapServices, document: Document):
     message: `node claimed by operator CA ${fingerprint} from the document`,
   });
   return ok(undefined);
+}
+
+/**
+ * Finds the document for an installation, and waits until its dates agree with the clock. A live system does not apply
+ * the document's network, which may be the only way to an NTP server, so such a document waits at first boot instead.
+ */
+export async function findInstallDocument(
+  services: BootstrapServices,
+): Promise<Result<ValidatedBootstrapDocument | DocumentNotFound, AppError>> {
+  const { host, reporter, signal } = services;
+  for (;;) {
+    const lastText = await readConfigText(services);
+    const obtained = await findAndValidateDocument(services);
+    if (!obtained.ok || obtained.value.document === undefined) return obtained;
+    const { document, awaitsTime } = obtained.value;
+    if (!awaitsTime || document.install === undefined || hasNetworkSettings(document)) return obtained;
+    while ((await readConfigText(services)) === lastText) {
+      const dates = await findDateBlocker(services, obtained.value);
+      if (!dates.ok) return dates;
+      if (dates.value === undefined) return obtained;
+      reporter.emit({ state: "waiting", message: dates.value });
+      await host.clock.sleep(pollMs, signal);
+      if (signal?.aborted === true) return fail("stopped", "stopped while waiting for the right time");
+    }
+  }
+}
+
+async function readConfigText({ host, paths }: BootstrapServices): Promise<string> {
+  const text = await host.files.readText(paths.config, { maxBytes: 2_097_152 });
+  return text.ok ? text.value : "";
 }
 
 function formatErrorChain(error: AppError): string {

@@ -8,8 +8,14 @@ import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { findDocument } from "../../config/find-document.ts";
 import type { DocumentSearchContext } from "../../config/source.ts";
-import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
+import {
+  NOW_MS_FOR_APPLIED_DOCUMENT,
+  type ParseDocumentOptions,
+  type ParsedDocument,
+  parseDocument,
+} from "../../config/load.ts";
 import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
+import { parseFirstBootDocument } from "../../provision/first-boot/certificate-dates.ts";
 import { resolveOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
 import type { NodeClaim } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
@@ -58,6 +64,13 @@ export async function findNodeDocument(input: NodeDocumentLookupOptions): Promis
   }
 }
 
+/** Parses a document for the API. A CA that is not valid yet is accepted before first boot, which waits for it. */
+export const parseSentDocument = (
+  { baseline }: Pick<NodeStateStore, "baseline">,
+  text: string,
+  options: ParseDocumentOptions,
+): ParsedDocument => parseDocument(text, { ...options, allowsFutureCa: baseline.get() === undefined });
+
 export interface ApiAccessSettings {
   /** If false, the API daemon does not run and opens no port. */
   readonly isEnabled: boolean;
@@ -77,9 +90,10 @@ export async function readApiAccessSettings(
   if (lookup.kind !== "found") return lookup.kind === "none" ? defaultMode : { ...defaultMode, problem: lookup.error };
   // Skip time checks for the applied document, so that a disabled API stays disabled even if a certificate in the
   // document has expired.
-  const { document } = parseDocument(lookup.text, {
-    nowMs: lookup.isRunning === true ? NOW_MS_FOR_APPLIED_DOCUMENT : host.clock.nowMs(),
-  });
+  const { document } =
+    lookup.isRunning === true
+      ? parseDocument(lookup.text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT })
+      : await parseFirstBootDocument(host, lookup.text, lookup.origin);
   const api = document?.api;
   if (document === undefined || api === undefined) return defaultMode;
   if (!api.enabled) return { ...defaultMode, isEnabled: false };

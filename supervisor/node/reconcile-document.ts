@@ -29,7 +29,7 @@ export async function addConfigFileToHistory({
   if (!text.ok || state.documents.latest()?.sha256 === sha256Of(text.value)) return false;
   const atMs = host.clock.nowMs();
   // An invalid document was never accepted by the API. Bootstrap reports what is wrong with it.
-  if (parseDocument(text.value, { nowMs: atMs }).document === undefined) return false;
+  if (parseDocument(text.value, { nowMs: atMs, allowsFutureCa: true }).document === undefined) return false;
   state.documents.add({ text: text.value, atMs, requester: { kind: "document" }, origin: paths.config });
   return true;
 }

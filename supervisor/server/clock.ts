@@ -3,8 +3,8 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { setSystemClock } from "../../provision/machine/set-clock.ts";
-import { isClockSynced, readImageBuildTimeMs } from "../../provision/first-boot/read-inputs.ts";
+import { markClockVerified, setSystemClock } from "../../provision/machine/set-clock.ts";
+import { isClockSynced, readImageBuildTimeMs } from "../../provision/machine/read-clock.ts";
 import type { ApiServices } from "./services.ts";
 
 /**
@@ -71,8 +71,8 @@ export async function setClockFromEnrollingClient(
 ): Promise<void> {
   const { host, state } = services;
   const toMs = sent === null ? Number.NaN : Date.parse(sent);
-  if (Number.isNaN(toMs) || Math.abs(toMs - host.clock.nowMs()) < MIN_CLOCK_STEP_MS || (await isClockSynced(host)))
-    return;
+  if (Math.abs(toMs - host.clock.nowMs()) < MIN_CLOCK_STEP_MS) return markClockVerified(host);
+  if (Number.isNaN(toMs) || (await isClockSynced(host))) return;
   const checked = await refuseTimeBeforeImageBuild(services, toMs);
   const result = checked.ok ? await setClockAndRecord(services, toMs, source) : checked;
   if (result.ok) return;

@@ -1,5 +1,5 @@
 import { formatError } from "../../lib/core/app-error.ts";
-import { isClockSynced } from "../../provision/first-boot/read-inputs.ts";
+import { isClockSynced } from "../../provision/machine/read-clock.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import type { ApiAccessSettings } from "../node/own-document.ts";
 import { readApiAccessSettings } from "../node/own-document.ts";

@@ -1,5 +1,4 @@
 /** The entry point of `corium serve`, the API daemon. It recovers interrupted work, starts the daemon and stops it. */
-import { parseDocument } from "../../config/load.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
 import { pendingOperatorCaOf } from "../../apply/waiting.ts";
 import { recordChangedK0sVersion } from "../../apply/rerender/follow-k0s.ts";
@@ -26,7 +25,7 @@ import { postponeInterruptedChangeRecovery, recoverInterruptedChanges } from "..
 import { tryReadBootFacts, readHostnameAndOsInfo } from "../node/machine.ts";
 import { claimByBootMedia } from "../node/media-claim.ts";
 import { warnAboutOtherInstallations } from "../node/other-systems.ts";
-import { findNodeDocument, readApiAccessSettings } from "../node/own-document.ts";
+import { findNodeDocument, parseSentDocument, readApiAccessSettings } from "../node/own-document.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 import { isResetInProgress } from "../node/reset-files.ts";
 import { removeOrphanedRestoreUploads } from "../restore/upload.ts";
@@ -96,7 +95,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const state = withOperationEndListener(steady, () => wakeWatches?.());
   const stateProblem = opened.ok ? undefined : opened.error;
   const parse = (text: string, nowMs: number) =>
-    withGcForLargeText(text, () => parseDocument(text, { nowMs, k0sVersions: listedK0sVersions }));
+    withGcForLargeText(text, () => parseSentDocument(state, text, { nowMs, k0sVersions: listedK0sVersions }));
   const connections = createConnectionRegistry();
   const gate = { host, paths, state, version, parse, lastConnection: () => connections.last };
   await removeStaleTemporaryFiles({ host, paths, isNode: options.isNode });

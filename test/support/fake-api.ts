@@ -12,7 +12,7 @@ import type { ClaimCodeVerifier } from "../../supervisor/server/enrollment.ts";
 import { loadOrCreateClaimCode } from "../../supervisor/server/enrollment.ts";
 import type { ApiServices, NodeDocumentLookup } from "../../supervisor/server/services.ts";
 import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
-import { parseDocument } from "../../config/load.ts";
+import { parseSentDocument } from "../../supervisor/node/own-document.ts";
 import { createEncryptedVolumeService } from "../../supervisor/node/volumes.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
@@ -77,7 +77,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
     state,
     enrollment: opened.value,
     config: {
-      parse: (text, nowMs = fake.clock.nowMs()) => parseDocument(text, { nowMs }),
+      parse: (text, nowMs = fake.clock.nowMs()) => parseSentDocument(state, text, { nowMs }),
       findOwn: async () => api.own,
       redact: () => "(redacted)",
     },

@@ -28,7 +28,7 @@ beforeAll(async () => {
 async function runJoinCheck(role: "worker" | "controller", change: (cluster: FakeCluster) => void, joining = thisNode) {
   const cluster = fakeCluster(authority);
   change(cluster);
-  const host = fakeHost({ http: cluster.http });
+  const host = fakeHost({ http: cluster.http, files: { "/run/systemd/timesync/synchronized": "" } });
   const [user, port] = role === "worker" ? ["kubelet-bootstrap", 6443] : ["controller-bootstrap", 9443];
   const text = createFakeJoinToken(user, authority.certificate, `https://192.0.2.10:${port}`);
   const messages: string[] = [];

@@ -7,7 +7,7 @@ import { type JoinToken, parseJoinToken } from "../../../config/token.ts";
 import { CNI_HANDOVER_CONFIGMAP_API_PATH, parseHandoverStackName } from "../../../k0s/cluster/handover-record.ts";
 import { JOIN_VERSION_HINT, JOIN_TOKEN_REFUSED_MESSAGE, JOIN_TOKEN_REFUSED_HINT } from "../../../k0s/join-problem.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
-import { fail } from "../../../lib/core/app-error.ts";
+import { appError, fail } from "../../../lib/core/app-error.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import type { Host, HttpRequest } from "../../../lib/core/ports.ts";
 import type { Result } from "../../../lib/core/result.ts";
@@ -16,6 +16,7 @@ import { Secret } from "../../../lib/core/secret.ts";
 import { issueTemporaryAdminCert, createKubeletCsr } from "../../../lib/pki/issue-joining.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import type { RemoteWait } from "../remote-wait.ts";
+import { findDateError, waitForRemoteAndTime } from "../certificate-dates.ts";
 import {
   type JoiningNodeIdentity,
   checkEtcdMemberConflict,
@@ -42,7 +43,12 @@ interface Inconclusive {
   readonly kind: "unknown";
   readonly why: string;
 }
-type CheckOutcome = RetryLater | Inconclusive | { readonly kind: "told"; readonly verdict: Result<void, AppError> };
+type CheckOutcome = (
+  RetryLater | Inconclusive | { readonly kind: "told"; readonly verdict: Result<void, AppError> }
+) & {
+  /** Set if a wrong clock on this node would explain the outcome. */
+  readonly dateError?: AppError | undefined;
+};
 
 interface ClusterResponse {
   readonly status: number;
@@ -76,8 +82,11 @@ export async function checkClusterAcceptsNode(
   const sameDirectory = checkKubeletDirectory(token, joining);
   if (!sameDirectory.ok) return sameDirectory;
   const query = () =>
-    waitFor(
+    waitForRemoteAndTime(
+      host,
+      waitFor,
       () => (token.role === "worker" ? checkAsWorker(host, token, joining) : checkAsController(host, token, request)),
+      ({ dateError }) => dateError,
       (outcome) => (outcome.kind === "later" ? `waiting for the cluster to respond: ${outcome.why}` : undefined),
     );
   let outcome = await query();
@@ -217,6 +226,9 @@ async function checkAsController(
   server.port = String(API_SERVER_PORT);
   const send = createClusterClient(host, token, server.origin);
   const node = await checkNodeName((apiPath) => send(apiPath, { identity }), joining);
+  // The cluster has just accepted the token, so it refuses the certificate, which is valid only around this node's time.
+  if (isTokenRefused(node))
+    return { ...node, dateError: appError("clock", "the cluster refuses a certificate that was issued at that time") };
   if (node.kind !== "told" || !node.verdict.ok) return node.kind === "later" ? { ...node, kind: "unknown" } : node;
   if (onHandedOver !== undefined) {
     const record = await send(CNI_HANDOVER_CONFIGMAP_API_PATH, { identity });
@@ -258,9 +270,10 @@ const createClusterClient =
       ...options,
     });
     if (!response.ok) {
+      const dateError = findDateError(response.error);
       if (response.error.code === "tls-expired")
-        return conclusive(fail("join-expired", response.error.message, { hint: EXPIRED_HINT }));
-      if (response.error.code !== "tls") return { kind: "later", why: response.error.message };
+        return { ...conclusive(fail("join-expired", response.error.message, { hint: EXPIRED_HINT })), dateError };
+      if (response.error.code !== "tls") return { kind: "later", why: response.error.message, dateError };
       return conclusive(
         fail(
           "join-untrusted",

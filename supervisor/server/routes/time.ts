@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { isClockSynced } from "../../../provision/first-boot/read-inputs.ts";
+import { isClockSynced } from "../../../provision/machine/read-clock.ts";
 import { describeRequester } from "../../../state/requester.ts";
 import { recordConfirmedTime, refuseTimeBeforeImageBuild, formatIsoMinute, setClockAndRecord } from "../clock.ts";
 import type { TimeAnswer } from "../../../api/wire.ts";
