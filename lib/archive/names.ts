@@ -20,13 +20,13 @@ export function parseBackupFileName(name: string): { readonly nodeName: string; 
 
 /**
  * Returns the file names to delete so that `keep` backups of the same node and cluster remain. `verifiedName` is the
- * backup that was just verified, and it is kept regardless of its timestamp. Files from other nodes or programs are
- * never returned.
+ * backup that was just verified. A backup with a later timestamp is neither counted nor returned, because one of the
+ * two was made under a wrong clock and their order is unknown. Files from other nodes or programs are never returned.
  */
 export function findBackupsToPrune(names: readonly string[], verifiedName: string, keep: number): readonly string[] {
   const nodeName = parseBackupFileName(verifiedName)?.nodeName;
   const others = names.filter(
-    (name) => name !== verifiedName && nodeName !== undefined && parseBackupFileName(name)?.nodeName === nodeName,
+    (name) => name < verifiedName && nodeName !== undefined && parseBackupFileName(name)?.nodeName === nodeName,
   );
   return others
     .toSorted()

@@ -17,6 +17,7 @@ import {
 import { TEST_S3_CREDENTIALS, type FakeS3Server, startFakeS3Server } from "../../test/support/s3-server.ts";
 import { decryptSampleBackup, generateBackupKeyPair } from "../../test/support/sample-backup.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
+import { CLOCK_SUSPECT_PATH } from "../node/clock-problem.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { removeStaleBackupStaging } from "./staging-cleanup.ts";
 import { createBackupWithinOperation } from "./create.ts";
@@ -218,13 +219,28 @@ describe("retention", () => {
     ]);
   });
 
-  test("keeps the latest backup after the clock was set back", async () => {
+  test("deletes nothing while the clock is ahead, and does not count those backups afterwards", async () => {
+    const node = createNode(`path: ${BACKUP_DIR}, keep: 2`);
+    await runNextDay(node);
+    node.host.put(CLOCK_SUSPECT_PATH, "ahead 1\n");
+    advanceClock(node, 59 * DAY_MS);
+    await runNextDay(node);
+    await runNextDay(node);
+    expect(storedBackupDays(node)).toEqual(["0102", "0303", "0304"]);
+    node.host.drop(CLOCK_SUSPECT_PATH);
+    advanceClock(node, -59 * DAY_MS);
+    await runNextDay(node);
+    await runNextDay(node);
+    expect(storedBackupDays(node)).toEqual(["0105", "0106", "0303", "0304"]);
+  });
+
+  test("keeps the new backup and those with a later date after the clock was set back", async () => {
     const node = createNode(`path: ${BACKUP_DIR}, keep: 1`);
     advanceClock(node, 20 * DAY_MS);
     await runNextDay(node);
     advanceClock(node, -10 * DAY_MS);
     await runNextDay(node);
-    expect(storedBackupDays(node)).toEqual(["0113"]);
+    expect(storedBackupDays(node)).toEqual(["0113", "0122"]);
   });
 
   test("deletes nothing if the new backup fails read-back verification", async () => {

@@ -8,6 +8,7 @@ import { createEncryptedBackup, verifyStoredBackup } from "../../lib/archive/arc
 import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import type { BackupContent, BackupMetadata } from "../../lib/archive/model.ts";
 import { formatBackupFileName, findBackupsToPrune } from "../../lib/archive/names.ts";
+import { isRetentionPaused } from "../node/clock-problem.ts";
 import { tapStream } from "../../lib/archive/stream.ts";
 import { usableAgeRecipients } from "../../config/age-key.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
@@ -216,7 +217,9 @@ async function encryptAndStore(
   // A failure at one destination does not stop the backup from being written to the others.
   const failures: AppError[] = [];
   for (const destination of plan.places) {
-    const stored = await run.step(storeStep(destination), () => storeAndVerify(destination, plan, encrypted.value));
+    const stored = await run.step(storeStep(destination), () =>
+      storeAndVerify(ports, destination, plan, encrypted.value),
+    );
     if (!stored.ok) failures.push(appError(stored.error.code, destination.name, { cause: stored.error }));
   }
   const [first, ...more] = failures;
@@ -228,6 +231,7 @@ async function encryptAndStore(
 const CORRUPTION_CODES = ["backup-foreign", "backup-cut", "backup-changed", "backup-key", "backup-too-large"];
 
 async function storeAndVerify(
+  ports: BackupDependencies,
   destination: BackupDestination,
   { name, keep }: BackupPlan,
   encrypted: EncryptedFile,
@@ -246,6 +250,7 @@ async function storeAndVerify(
     await destination.remove(name);
     return fail(verified.error.code, verified.error.message);
   }
+  if (await isRetentionPaused(ports)) return ok(undefined);
   const pruned = await deleteExpiredBackups(destination, name, keep);
   return pruned.ok
     ? pruned

@@ -9,6 +9,8 @@ import { readScheduledBackupRecord } from "./records.ts";
 /** This grace period is longer than a scheduled backup can wait for other operations and then take to run. */
 export const OVERDUE_GRACE_MS = 2 * 60 * 60_000;
 
+const HOUR_MS = 60 * 60_000;
+
 const stripMilliseconds = (at: string): string => at.replace(/\.\d+Z$/, "Z");
 
 export const NO_FUTURE_RUN =
@@ -26,7 +28,10 @@ export function createDueTimeReader({ host, state, paths }: BackupStatusDependen
     // The modification time of the persisted timer file shows when the schedule last changed.
     const timer = await host.files.stat(BACKUP_TIMER_PATH.replace("/etc", paths.keptEtc));
     const scheduledMs = (timer.ok ? timer.value?.mtimeMs : undefined) ?? state.baseline.get()?.atMs ?? 0;
-    const sinceMs = Math.max(scheduledMs, lastMs);
+    // A time from a clock that was ahead would hide every missed backup until then, so the hour of this boot replaces it.
+    const nowMs = host.clock.nowMs();
+    const bootMs = Math.floor((nowMs - host.clock.monotonicMs()) / HOUR_MS) * HOUR_MS + HOUR_MS;
+    const sinceMs = Math.max(...[scheduledMs, lastMs].map((atMs) => (atMs > nowMs + HOUR_MS ? bootMs : atMs)));
     const argv = ["systemd-analyze", "calendar", `--base-time=@${Math.floor(sinceMs / 1000)}`, "--", schedule];
     const question = argv.join(" ");
     if (cached?.question === question) return cached.due;

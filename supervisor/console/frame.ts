@@ -27,9 +27,9 @@ export function renderKeyHelpLine(view: ConsoleView): string {
   return `keys: l log, d disks, n network,${last}${more} t retry, p power, Enter`;
 }
 
-/** Returns true while bootstrap is blocked until an NTP server or an operator sets the clock. */
-const isClockWrong = ({ bootstrap }: ConsoleView): boolean =>
-  bootstrap?.message?.startsWith(WRONG_CLOCK_MESSAGE_PREFIX) ?? false;
+/** Returns true while an NTP server or an operator has to set the clock, for bootstrap or for the node's health. */
+const isClockWrong = ({ bootstrap, node }: ConsoleView): boolean =>
+  bootstrap?.message?.startsWith(WRONG_CLOCK_MESSAGE_PREFIX) === true || renderCheck(node, "clock").length > 0;
 
 export const hasLockedVolume = ({ node }: Pick<ConsoleView, "node">): boolean =>
   node?.storage.volumes?.some(({ state }) => state === "locked") ?? false;
@@ -81,6 +81,7 @@ export function renderFullStatusLines(view: ConsoleView): readonly string[] {
     ...renderIdentity(view, renderRole(view.node)),
     ...renderDiskMove(view),
     ...renderCheck(view.node, "stood down"),
+    ...renderCheck(view.node, "clock"),
     ...renderWork(view),
     ...renderClaim(view),
     ...renderWarnings(view),
@@ -304,7 +305,7 @@ const renderVolumes = (node: NodeAnswer | undefined): string[] =>
     .map(({ name, state }) => `volume: ${name} is ${state}${state === "locked" ? "; press u to unlock it" : ""}`);
 
 /** Renders a failed health check that keeps k0s from starting. Its message tells the operator what to do. */
-const renderCheck = (node: NodeAnswer | undefined, check: "address" | "stood down"): string[] =>
+const renderCheck = (node: NodeAnswer | undefined, check: "address" | "clock" | "stood down"): string[] =>
   (node?.health.checks ?? [])
     .filter(({ name, ok }) => name === check && !ok)
     .map(({ message }) => `problem: ${message ?? check}`);

@@ -1,7 +1,10 @@
 import { expect, test } from "bun:test";
 import { playInput, responseInput } from "../../test/support/play-dialogue.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { createStatusTestHost, createTestStatusService, markBootstrapped } from "../../test/support/status-fixture.ts";
+import { CLOCK_SUSPECT_PATH } from "../node/clock-problem.ts";
 import type { DialogueInput } from "./dialogue.ts";
-import { renderKeyHelpLine } from "./frame.ts";
+import { renderKeyHelpLine, renderStatusLines } from "./frame.ts";
 import type { SetTimeDialogueStep } from "./time-dialogue.ts";
 import { startSetTimeDialogue, advanceSetTimeDialogue } from "./time-dialogue.ts";
 
@@ -62,4 +65,15 @@ test("offers the set-time key while a wrong clock blocks the first boot", () => 
     "keys: l log, d disks, n network, s set time, t retry, p power, Enter".length,
   );
   expect(renderKeyHelpLine(view)).not.toContain("set time");
+});
+
+test("shows the problem and offers the set-time key if the clock of a node in service is suspect", async () => {
+  const state = createInMemoryState();
+  markBootstrapped(state);
+  const host = createStatusTestHost({});
+  host.put(CLOCK_SUSPECT_PATH, "ahead 1\n");
+  const node = await createTestStatusService(state, { host }).node();
+  const view = { version: "1", hostname: "n1", addresses: [], events: [], node };
+  expect(renderKeyHelpLine(view)).toContain(" s set time,");
+  expect(renderStatusLines(view)).toContainEqual(expect.stringMatching(/^problem: the clock has jumped ahead/));
 });

@@ -179,17 +179,3 @@ export function overallHealthVerdict(checks: readonly Check[]): NodeAnswer["heal
 /** Returns a message for each failed check. */
 export const describeFailedChecks = (checks: readonly Check[]): readonly string[] =>
   checks.flatMap(({ name, ok, message }) => (ok ? [] : [message === undefined ? name : `${name}: ${message}`]));
-
-/** An NTP server may step the clock back by a few seconds. */
-const CLOCK_STEP_TOLERANCE_MS = 60_000;
-
-/**
- * Reports a clock that is behind the last confirmed time. Certificates issued since then are not yet valid, and k0s
- * does not start with them.
- */
-export function detectClockSetBack(nowMs: number, confirmedMs: number): readonly HealthProblem[] {
-  if (nowMs + CLOCK_STEP_TOLERANCE_MS >= confirmedMs) return [];
-  const [now, later] = [nowMs, confirmedMs].map((ms) => new Date(ms).toISOString());
-  const message = `the time ${now} is before the last confirmed time ${later}: correct it with NTP, \`cctl time set\` or the s key on the console`;
-  return [{ name: "clock", message }];
-}

@@ -26,7 +26,8 @@ import { readSecureBootStatus } from "./secure-boot.ts";
 import type { SystemEncryptionService } from "../encryption/service.ts";
 import { findFailingDisks } from "../disk-health/report.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
-import { detectClockSetBack, describeFailedChecks, evaluateNodeHealthChecks, overallHealthVerdict } from "./health.ts";
+import { findClockProblems } from "../node/clock-problem.ts";
+import { describeFailedChecks, evaluateNodeHealthChecks, overallHealthVerdict } from "./health.ts";
 import { findInactiveVolumeGroups } from "./volume-groups.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import { readCniHandoverStatus } from "./handover-status.ts";
@@ -257,7 +258,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
         ...findFailingDisks(care?.disks ?? []),
         ...(backup?.problem === undefined ? [] : [{ name: "backup", message: backup.problem }]),
         ...findVolumeBackupProblems(volumeBackup),
-        ...detectClockSetBack(nowMs, state.meta.timeFloorMs()),
+        ...(await findClockProblems({ host, state })),
       ],
       ended: formatCertificateExpiries(
         certificateExpiries.filter((end) => needsAttention(end, nowMs)),

@@ -7,6 +7,7 @@ import { formatSize } from "../../lib/core/size.ts";
 import { forgetSnapshots, listSnapshots, pruneWithoutRepacking } from "../../restic/calls.ts";
 import type { ResticSnapshot } from "../../restic/model.ts";
 import { computeMarginBytes } from "../backup/check-space.ts";
+import { isRetentionPaused } from "../node/clock-problem.ts";
 import { readClusterCa } from "../node/cluster-ca.ts";
 import { type CopyOutcome, copySource } from "./copy-source.ts";
 import { runGuarded } from "./guard.ts";
@@ -160,8 +161,8 @@ async function deleteExpired(
   snapshots: readonly ResticSnapshot[],
 ): Promise<Result<void, AppError>> {
   const errors = attempts.flatMap(({ result }) => (result.ok ? [] : [result.error.code]));
-  if (errors.includes("damaged")) return ok(undefined);
-  const policy = { keep: task.settings.keep, runTag: runTagOf(task) };
+  if (errors.includes("damaged") || (await isRetentionPaused(task))) return ok(undefined);
+  const policy = { keep: task.settings.keep, runTag: runTagOf(task), nowMs: task.host.clock.nowMs() };
   const expired = attempts.flatMap(({ source, result }) => {
     if (result.ok && result.value.isEmpty) return selectEarlierEmptySnapshots(snapshots, source, policy.runTag);
     const isGone = !result.ok && hasErrorCode(result.error, "backup-folder", "not-mounted");

@@ -7,7 +7,11 @@ import { selectExpiredSnapshots } from "./retention.ts";
 const toSnapshots = (tags: readonly (readonly string[])[]): readonly ResticSnapshot[] =>
   tags.map((each, index) => ({ id: String(index), at: "", path: "/srv/a", tags: each }));
 const expire = (snapshots: readonly ResticSnapshot[], keep: number): readonly string[] =>
-  selectExpiredSnapshots(snapshots, { kind: "volume", name: "a" }, { keep, runTag: "run=now" });
+  selectExpiredSnapshots(
+    snapshots,
+    { kind: "volume", name: "a" },
+    { keep, runTag: "run=now", nowMs: Date.UTC(2026, 5, 1) },
+  );
 
 test("keeps the newest good copies, and every snapshot of another source", () => {
   fc.assert(
@@ -24,6 +28,12 @@ test("keeps the newest good copies, and every snapshot of another source", () =>
 test("keeps this run's copy although the clock was set back", () => {
   const good = ["volume=a", "good"];
   expect(expire(toSnapshots([good, [...good, "run=now"]]), 1)).toEqual(["0"]);
+});
+
+test("neither deletes nor counts copies that are dated in the future", () => {
+  const times = ["2036-01-02", "2036-01-01", "2026-01-03", "2026-01-02", "2026-01-01"];
+  const snapshots = times.map((at) => ({ id: at, at, path: "/srv/a", tags: ["volume=a", "good"] }));
+  expect(expire(snapshots, 2)).toEqual(["2026-01-01"]);
 });
 
 test("a tag holds any directory name, without the commas and spaces that restic would change", () => {

@@ -3,14 +3,18 @@ import { type CopySource, EMPTY_TAG, selectGoodCopies, sourceTag } from "./model
 
 /**
  * Selects the snapshots of one source to delete, from a list that is sorted newest first. The snapshots with `runTag`
- * count as the newest, even if the clock was set back.
+ * count as the newest, even if the clock was set back. Any other snapshot that is dated after `nowMs` is neither counted
+ * nor selected, because it or this run has a wrong time and their order is unknown.
  */
 export function selectExpiredSnapshots(
   snapshots: readonly ResticSnapshot[],
   source: CopySource,
-  { keep, runTag }: { readonly keep: number; readonly runTag: string },
+  { keep, runTag, nowMs }: { readonly keep: number; readonly runTag: string; readonly nowMs: number },
 ): readonly string[] {
-  const own = sortRunFirst(snapshots, runTag).filter(({ tags }) => tags.includes(sourceTag(source)));
+  const isFromTheFuture = ({ at, tags }: ResticSnapshot): boolean => Date.parse(at) > nowMs && !tags.includes(runTag);
+  const own = sortRunFirst(snapshots, runTag).filter(
+    (each) => each.tags.includes(sourceTag(source)) && !isFromTheFuture(each),
+  );
   const good = selectGoodCopies(own).slice(0, keep);
   // After a failure, the newest snapshot spares the next attempt from transferring its data again.
   const unfinished =

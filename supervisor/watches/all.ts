@@ -19,6 +19,7 @@ import { createCertificateRenewalWatcher } from "../certificates/renewal-watch.t
 import { createCertificateWatcher } from "./certificate-watch.ts";
 import { type CniHandoverWatchDependencies, createCniHandoverReconciler } from "./cni-handover.ts";
 import { type ConfigWatchDependencies, createConfigDriftWatcher } from "./config-watch.ts";
+import { createClockWatcher } from "./clock-watch.ts";
 import { createDatastoreWatcher } from "./datastore-watch.ts";
 import { createEtcdWatcher } from "./etcd-watch.ts";
 import { createClusterSplitWatcher } from "./split-watch.ts";
@@ -97,6 +98,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       recorded: () => state.baseline.get()?.addresses ?? {},
       isChanging: () => state.operations.running()?.kind === "apply",
     }),
+    clock: createClockWatcher(ports("clock.json")),
     move: createEtcdPeerAddressWatcher({ host, state, emit }),
     certificates: createCertificateWatcher({
       host,

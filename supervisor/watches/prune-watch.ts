@@ -1,6 +1,7 @@
 /** Prunes old events, audit entries and operations to their limits (state/prune.ts). */
 import { readUndoRecords } from "../../apply/undo/undo.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
+import { isRetentionPaused } from "../node/clock-problem.ts";
 import { type Watcher, type WatcherDependencies, createWatcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 3_600_000;
@@ -10,7 +11,7 @@ const BATCH_PAUSE_MS = 20;
 const BOOT_DELAY_MS = 600_000;
 
 export function createDatabasePruneWatcher(
-  ports: Omit<WatcherDependencies<"prune">, "memoryPath"> & { readonly paths: NodePaths },
+  ports: Omit<WatcherDependencies<"prune" | "meta">, "memoryPath"> & { readonly paths: NodePaths },
 ): Watcher {
   const { host, state, paths } = ports;
   let hasMore = false;
@@ -19,7 +20,8 @@ export function createDatabasePruneWatcher(
     const records = await readUndoRecords(host, paths.stateDir);
     // Without the undo records it is unknown which operations are still needed. The status reports that error.
     if (!records.ok) return;
-    hasMore = state.prune({ nowMs: host.clock.nowMs(), named: records.value.map(({ operation }) => operation) });
+    const time = (await isRetentionPaused(ports)) ? {} : { nowMs: host.clock.nowMs() };
+    hasMore = state.prune({ ...time, named: records.value.map(({ operation }) => operation) });
   }
   const pollMs = (): number => (hasMore ? BATCH_PAUSE_MS : POLL_MS);
   return createWatcher(ports, {

@@ -22,6 +22,8 @@ const EXPOSURES: Readonly<Record<string, readonly [score: number, reason: string
   backup: [4.1, "reads the keys of k0s, and writes to any directory or to S3"],
   "volume-backup": [4.4, "reads any file with its trusted attributes, and writes to any directory or to S3"],
   bootstrap: [6.8, "partitions, formats and mounts disks, may load modules, and copies setgid directories"],
+  "clock-check": [3.1, "sets the clock back, and changes the time that timesyncd has saved"],
+  "clock-wait": [3, "restarts timers as root"],
   "console@": [4, "checks the recovery key against the system partition, and starts a reset or a reboot"],
   "data-disks": [4.5, "stops containers through containerd, and calls their HTTP hooks"],
   "disk-care": [4, "sends raw commands to disks, and trims the machine's mounts"],

@@ -205,6 +205,15 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
           node.state.meta.raiseTimeFloor(Date.now() + DAY_MS);
           return cctl("status node1");
         }),
+      ...["ahead 86400", "restored 86400"].map(
+        (verdict) => () =>
+          withNodeInService(({ node, cctl }) => {
+            node.machine.put("/run/corium/clock-suspect", verdict);
+            node.machine.drop("/run/corium/clock-set");
+            node.services.status.invalidate();
+            return cctl("status node1");
+          }),
+      ),
     ),
   "An array is degraded": () => status(array({})),
   "An array does not start": () =>
