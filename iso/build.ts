@@ -4,6 +4,7 @@
  * squashfs and the artifacts that contain it.
  */
 import {
+  chmodSync,
   copyFileSync,
   existsSync,
   mkdirSync,
@@ -37,7 +38,7 @@ import { exportBootloaderFiles, buildIso, buildPxeFiles } from "./build/media.ts
 import { checkPackageLock, packageLockPathOf, updatePackageLock } from "./build/lock-file.ts";
 import { findOptionRomCaWarning } from "./build/option-rom-ca.ts";
 import { buildRootfs } from "./build/rootfs.ts";
-import { BuildError, hashDirectoryTrees, runBuildTool, logBuildProgress } from "./build/run.ts";
+import { BUILD_UMASK, BuildError, hashDirectoryTrees, runBuildTool, logBuildProgress } from "./build/run.ts";
 import { readSecureBootKeys } from "./build/secure-boot-keys.ts";
 import { buildVerifiedRootFiles, signBootFiles } from "./build/verified-boot.ts";
 import { checkOsImageSizes } from "./image-content.ts";
@@ -61,6 +62,7 @@ const USAGE = `usage: bun iso/build.ts [OPTION…]
   --keyring FILE                also trust upgrade bundles signed with these certificates
   --secure-boot-keys DIR        sign the boot chain with your keys from \`./dev secure-boot-keys DIR\`; --args then sets the
                                 kernel arguments of installed nodes too, and no PXE files are built
+  --backports                   use the newer kernel and firmware of Debian's backports; this makes a variant
   --variant NAME                build the predefined variant gpu, or name the variant that the next three options make
   --package NAME                also install this Debian package; repeatable
   --keep-modules GLOB           keep these kernel modules, such as drivers/net/wireless/intel; repeatable
@@ -120,6 +122,7 @@ async function build(): Promise<void> {
       "signing-cert": { type: "string" },
       keyring: { type: "string" },
       "secure-boot-keys": { type: "string" },
+      backports: { type: "boolean", default: false },
       variant: { type: "string" },
       package: { type: "string", multiple: true, default: [] },
       "keep-modules": { type: "string", multiple: true, default: [] },
@@ -132,7 +135,7 @@ async function build(): Promise<void> {
   });
   if (values.help) return void process.stdout.write(USAGE);
   const architecture = parseArchitectureOption(values.arch);
-  const isRelease = values.release;
+  const { release: isRelease, backports: hasBackports } = values;
   const isForDevelopment =
     values.k0s === "sim" || values.k0s === "none" || values["unlocked-k0s"] || values["dev-shell"];
   if (isRelease && isForDevelopment) {
@@ -147,6 +150,7 @@ async function build(): Promise<void> {
     packages: values.package,
     keptModules: values["keep-modules"],
     hasAddedFiles: values.add !== undefined,
+    hasBackports,
     isRelease,
   });
   if (!resolved.ok) throw new BuildError(resolved.error.message);
@@ -181,7 +185,7 @@ async function build(): Promise<void> {
   const subdirectory = architecture === HOST_ARCHITECTURE ? "" : architecture;
   const out = resolve(values.out ?? join(repository, "out", subdirectory));
   const cache = join(repository, "out/cache", subdirectory);
-  const lockFile = join(repository, packageLockPathOf(architecture));
+  const lockFile = join(repository, packageLockPathOf(architecture, hasBackports));
   const work = createWorkDirectory(join(repository, "out/work"));
   const epoch = getBuildEpochSeconds();
   // mksquashfs rejects this variable when its own time options are used, so it is passed only to the tools that need
@@ -207,7 +211,11 @@ async function build(): Promise<void> {
   const baked = values.config === undefined ? undefined : readFileSync(values.config, "utf8");
   const document = baked && parseDocument(baked, { file: "--config", nowMs: Date.now() }).document;
   if (document && waitsForRecoveryKey(document)) logBuildProgress(formatRecoveryKeyWarning(document));
-  mkdirSync(out, { recursive: true });
+  for (const directory of [out, cache]) mkdirSync(directory, { recursive: true });
+  // The modes in the image must not depend on the caller's umask. That umask still protects the directories above, and
+  // the files that are written to `out`, because they can contain a document or added files with secrets.
+  const callerUmask = process.umask(BUILD_UMASK);
+  const restrictOutput = (path: string): void => chmodSync(path, statSync(path).mode & ~callerUmask);
 
   const k0s = prepareK0sArtifact({
     architecture,
@@ -236,10 +244,12 @@ async function build(): Promise<void> {
   };
   const base = buildDebianBase(
     { cache, work },
-    { architecture, hasSimulator: k0s.name === "sim", addedPackages: additions.packages, epoch, refresh },
+    { architecture, hasBackports, hasSimulator: k0s.name === "sim", addedPackages: additions.packages, epoch, refresh },
   );
   const boot = buildBootFiles(base, { repository, cache, work, epoch });
-  const ipxe = fetchIpxeLoaders({ cache, work }, refresh);
+  // Builds with and without backports share iPXE, so it follows only one of their lock files.
+  const stockLockHash = hashDirectoryTrees([join(repository, packageLockPathOf(architecture))]);
+  const ipxe = fetchIpxeLoaders({ cache, work }, { ...refresh, lockHash: stockLockHash });
   const listing = join(work, "packages");
   const packages = [join(boot.directory, "packages"), ipxe.listing].map((path) => readFileSync(path, "utf8"));
   writeFileSync(listing, parsePackageLock(packages.join("")).toSorted().join("\n"));
@@ -306,6 +316,7 @@ async function build(): Promise<void> {
   // iPXE verifies no signatures, and the files of an earlier build must not pass for this one's.
   if (verified === undefined) buildPxeFiles({ boot, image, ipxe }, join(out, "pxe"), media);
   else rmSync(join(out, "pxe"), { recursive: true, force: true });
+  for (const path of [iso, bundle, join(out, "pxe")].filter((each) => existsSync(each))) restrictOutput(path);
   const { file, rootHash, hashOffsetBytes, sha256 } = image;
   const imageInfo = {
     architecture,

@@ -31,6 +31,11 @@ test("rejects vendor rules that assemble devices, but accepts an empty file that
   }
 });
 
+test("rejects a graphics driver, which would start without its firmware", () => {
+  const driver = "usr/lib/modules/6.12/kernel/drivers/gpu/drm/i915/i915.ko.xz";
+  expect(checkInitrdContents(new Map([...good, [driver, 1]]), conf)).toEqual([expect.stringContaining(driver)]);
+});
+
 test("rejects an mdadm.conf that lacks AUTO -all or lists the build machine's arrays", () => {
   expect(checkInitrdContents(good, "HOMEHOST <none>\n")).toEqual(["etc/mdadm/mdadm.conf does not contain AUTO -all"]);
   expect(checkInitrdContents(good, `${conf}ARRAY /dev/md0 UUID=1:2:3:4\n`).length).toBe(1);

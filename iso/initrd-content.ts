@@ -7,6 +7,8 @@
 const FORBIDDEN = [
   /(^|\/)udev\/rules\.d\/.*(md-raid|lvm|bcache|btrfs|nvmf|multipath|kpartx|sg3|iscsi).*\.rules$/,
   /^scripts\/local-(block|bottom|top|premount)\/(mdadm|lvm2|resume|iscsi)$/,
+  // These drivers load from the root, which has their firmware.
+  /\/(i915|xe|amdgpu)\.ko(\.\w+)?$/,
 ];
 
 /**

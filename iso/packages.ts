@@ -5,6 +5,7 @@
 import { type Architecture, ARCHITECTURES } from "../lib/core/architecture.ts";
 
 export const DEBIAN_SUITE = "trixie";
+export const BACKPORTS_SUITE = `${DEBIAN_SUITE}-backports`;
 export const DEBIAN_COMPONENTS = ["main", "non-free-firmware"] as const;
 
 /** The packages that the running system contains, besides the kernel and microcode. */
@@ -83,10 +84,29 @@ export const IMAGE_PACKAGES = [
 /** The packages needed only to build the image: bootloaders and the initramfs tools. */
 const BUILD_PACKAGES = ["initramfs-tools", "busybox", "grub-common", "shim-signed"] as const;
 
+/** The firmware of the graphics in Intel and AMD CPUs. The files for AMD's graphics cards are pruned. */
+const GRAPHICS_PACKAGES = ["firmware-intel-graphics", "firmware-amd-graphics"] as const;
+
 /** Lists the packages that are installed to build the stock image. */
 export function listStockPackages(architecture: Architecture): readonly string[] {
   const { microcodePackages, grubPackages } = ARCHITECTURES[architecture];
-  return [`linux-image-${architecture}`, ...IMAGE_PACKAGES, ...microcodePackages, ...BUILD_PACKAGES, ...grubPackages];
+  return [
+    `linux-image-${architecture}`,
+    ...IMAGE_PACKAGES,
+    ...(architecture === "amd64" ? GRAPHICS_PACKAGES : []),
+    ...microcodePackages,
+    ...BUILD_PACKAGES,
+    ...grubPackages,
+  ];
+}
+
+/**
+ * Makes APT take the kernel and the stock image's firmware from backports. APT then also takes their dependencies from
+ * there, but only those that are too old in the stable suite.
+ */
+export function selectBackports(packages: readonly string[], architecture: Architecture): readonly string[] {
+  const backported = listStockPackages(architecture).filter((name) => /^(linux-image|firmware)-/.test(name));
+  return packages.map((name) => (backported.includes(name) ? `${name}/${BACKPORTS_SUITE}` : name));
 }
 
 /** The k0s simulator runs the real keepalived. Real k0s bundles its own copy. */
@@ -106,11 +126,27 @@ export const DPKG_EXCLUDED_PATHS = [
  */
 export const ROOTFS_PATHS_ONLY_FOR_KEEPALIVED = ["usr/lib/*-linux-gnu/libperl*"] as const;
 
+/**
+ * The firmware of AMD's graphics cards and accelerators, which takes three times the space of that for AMD's CPUs. If
+ * it is missing, amdgpu gives up before it removes the firmware's frame buffer, so the screen keeps working. That is not
+ * true for the Southern Islands cards (Tahiti, Pitcairn, Verde, Oland and Hainan), so their small files stay.
+ */
+const AMD_CARD_FIRMWARE_PREFIXES = [
+  "{bonaire,hawaii,topaz,tonga,fiji,polaris,vega,arcturus,aldebaran}",
+  "{navi,sienna_cichlid,navy_flounder,dimgrey_cavefish,beige_goby}",
+  "gc_{9_4,9_5,11_0_0,11_0_2,11_0_3,12_0}_",
+  "sdma_{4_4,6_0_0,6_0_2,6_0_3,7_0}",
+  "{psp,smu}_{13_0_0,13_0_6,13_0_7,13_0_10,13_0_12,13_0_14,13_0_15,14_0_2,14_0_3}",
+  "dcn_{3_2,4_0}_",
+  "vcn_{4_0_0,4_0_3,4_0_4,5_0_0,5_0_1}",
+] as const;
+
 /** The globs, relative to the root, that are removed before the squashfs is built. */
 export const PRUNED_IMAGE_PATHS = [
   // The kernel and initramfs are on the boot partition.
   "boot/*",
   "vmlinuz*",
+  "usr/lib/modules/*/vmlinuz*",
   "initrd.img*",
   // On arm64 these are 56 MB of device trees. UEFI firmware provides its own.
   "usr/lib/linux-image-*",
@@ -187,9 +223,12 @@ export const PRUNED_IMAGE_PATHS = [
   "usr/lib/firmware/rtw8*",
   "usr/lib/firmware/rsi*",
   // Firmware of cameras, tuners, sound, modems and chips that no server has.
-  "usr/lib/firmware/intel/{ish,vpu}*",
+  "usr/lib/firmware/intel/{ipu,irci,ish,vpu,vsc}*",
   "usr/lib/firmware/{amphion,arm,cnm,ctefx,dvb-,f2255usb,go7007,meson,mrvl,nvidia,nxp,ueagle-atm,v4l-,wfx}*",
   "usr/lib/firmware/ti",
+  // Firmware of graphics cards and AI accelerators.
+  ...AMD_CARD_FIRMWARE_PREFIXES.map((prefix) => `usr/lib/firmware/amdgpu/${prefix}*`),
+  "usr/lib/firmware/{amdnpu,r128,radeon}*",
   // Microcode is loaded only from the start of the initramfs.
   "usr/lib/firmware/*-ucode",
   "usr/sbin/iucode*",
@@ -249,6 +288,13 @@ export const PRUNED_KERNEL_MODULES = [
   "net/ieee802154",
   "net/mac802154",
 ] as const;
+
+/**
+ * Lists the modules that stay, with their dependencies, although `PRUNED_KERNEL_MODULES` covers them. The firmware of
+ * many PCs sets up no frame buffer if it finds no screen, so a screen that is attached later needs these drivers.
+ */
+export const listGraphicsModules = (architecture: Architecture): readonly string[] =>
+  architecture === "amd64" ? ["amd/amdgpu/amdgpu", "i915/i915", "xe/xe"].map((path) => `drivers/gpu/drm/${path}`) : [];
 
 /**
  * The directories that a node creates in /var before anything runs. The `C` and `d` lines in tmpfiles.d add the rest.

@@ -7,6 +7,7 @@ const resolve = (options: Partial<VariantOptions>) =>
     packages: [],
     keptModules: [],
     hasAddedFiles: false,
+    hasBackports: false,
     isRelease: false,
     ...options,
   });
@@ -32,10 +33,20 @@ test("a variant without a name is named after its additions, in any order", () =
   expect(nameOf({ name: "shop", packages: ["htop"] })).toBe("shop");
 });
 
+test("an image with the backports kernel is another variant than the same image without it", () => {
+  const options: Partial<VariantOptions>[] = [{}, { name: "gpu" }, { name: "shop", packages: ["htop"] }];
+  expect(options.map((each) => nameOf({ ...each, hasBackports: true }))).toEqual([
+    "backports",
+    "gpu-backports",
+    "shop-backports",
+  ]);
+});
+
 test.each<[Partial<VariantOptions>, string]>([
   [{ name: "Shop", packages: ["htop"] }, "--variant Shop: use"],
   [{ name: "stock", packages: ["htop"] }, "--variant stock: use"],
   [{ name: "gpus" }, "adds nothing; use gpu"],
+  [{ name: "backports" }, "use --backports"],
   [{ name: "gpu", packages: ["htop"] }, "choose another name and add --package firmware-amd-graphics"],
   [{ packages: ["htop,tcpdump"] }, "repeat the option"],
   [{ packages: ["mdadm-"] }, "--package mdadm-: expected"],

@@ -26,6 +26,7 @@ export const PREDEFINED_VARIANTS: ReadonlyMap<string, ImageAdditions> = new Map(
 export interface VariantOptions extends ImageAdditions {
   readonly name: string | undefined;
   readonly hasAddedFiles: boolean;
+  readonly hasBackports: boolean;
   readonly isRelease: boolean;
 }
 
@@ -36,10 +37,18 @@ const PACKAGE_NAME = /^[a-z0-9][a-z0-9+.-]*[a-z0-9+]$/;
 const sortUnique = (items: readonly string[]): readonly string[] => [...new Set(items)].toSorted();
 
 /**
- * Returns the variant that the build options describe, or undefined for the stock image. A variant without a name is
- * named after its additions, so that an upgrade never drops one of them unnoticed.
+ * Returns the variant that the build options describe, or undefined for the stock image. The backports kernel is part of
+ * the name, because an upgrade to the default kernel can leave a machine without its network interface.
  */
 export function resolveImageVariant(options: VariantOptions): Result<ImageVariant | undefined, AppError> {
+  const variant = resolveAdditions(options);
+  if (!variant.ok || !options.hasBackports) return variant;
+  if (variant.value === undefined) return ok({ name: "backports", packages: [], keptModules: [] });
+  return ok({ ...variant.value, name: `${variant.value.name}-backports` });
+}
+
+/** A variant without a name is named after its additions, so that an upgrade never drops one of them unnoticed. */
+function resolveAdditions(options: VariantOptions): Result<ImageVariant | undefined, AppError> {
   const { name, hasAddedFiles, isRelease } = options;
   if (name !== undefined && (!VARIANT_NAME.test(name) || name === "stock"))
     return fail("usage", `--variant ${name}: use up to 32 characters of a-z, 0-9 and hyphens, and not the name stock`);
@@ -63,6 +72,7 @@ export function resolveImageVariant(options: VariantOptions): Result<ImageVarian
   }
   if (name !== undefined) {
     if (hasAdditions) return ok({ name, packages, keptModules });
+    if (name === "backports") return fail("usage", "--variant backports adds nothing; use --backports instead");
     const known = [...PREDEFINED_VARIANTS.keys()].join(", ");
     return fail("usage", `--variant ${name} adds nothing; use ${known}, or add --package, --keep-modules or --add`);
   }

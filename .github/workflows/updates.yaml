@@ -14,10 +14,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        arch: [amd64, arm64]
+        options: [--arch amd64, --arch arm64, --arch amd64 --backports]
     steps:
       - uses: actions/checkout@v4
-      - run: sudo env "PATH=$PATH" ./dev image --arch ${{ matrix.arch }} --k0s sim --update-lock --root-only
+      - run: sudo env "PATH=$PATH" ./dev image ${{ matrix.options }} --k0s sim --update-lock --root-only
       - run: git diff --exit-code iso
   k0s:
     runs-on: ubuntu-24.04

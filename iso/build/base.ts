@@ -1,13 +1,14 @@
 /** Installs the Debian packages, at most once a day. All later stages work on copies of the resulting tree. */
-import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Glob } from "bun";
 import { efiProgramNamesOf } from "../../boot/loader-files.ts";
 import { type Architecture, ARCHITECTURES } from "../../lib/core/architecture.ts";
 import {
+  BACKPORTS_SUITE,
   DEBIAN_COMPONENTS,
   DPKG_EXCLUDED_PATHS,
   listStockPackages,
+  selectBackports,
   SIMULATOR_PACKAGES,
   DEBIAN_SUITE,
 } from "../packages.ts";
@@ -16,9 +17,14 @@ import { computeCacheKey, runBuildTool } from "./run.ts";
 
 const PACKAGE_LIST_PATH = "/usr/share/corium-packages";
 
+/** Derives the source from the one that mmdebstrap wrote, so that it has the same mirror and keyring. */
+const ADD_BACKPORTS_SOURCE_SCRIPT = `cd "$1/etc/apt" && sed -n 's/ ${DEBIAN_SUITE} / ${BACKPORTS_SUITE} /p' sources.list > sources.list.d/backports.list`;
+
 export interface DebianBaseArchive {
   readonly key: string;
   readonly architecture: Architecture;
+  /** True if the kernel and the firmware come from Debian's backports. */
+  readonly hasBackports: boolean;
   /** The path of the tar.zst archive of the installed system. */
   readonly archive: string;
 }
@@ -28,17 +34,21 @@ export function buildDebianBase(
   options: {
     readonly architecture: Architecture;
     readonly hasSimulator: boolean;
+    readonly hasBackports: boolean;
     readonly addedPackages: readonly string[];
     readonly epoch: number;
     readonly refresh: RefreshOptions;
   },
 ): DebianBaseArchive {
-  const { architecture } = options;
-  const packages = [
-    ...listStockPackages(architecture),
-    ...(options.hasSimulator ? SIMULATOR_PACKAGES : []),
-    ...options.addedPackages,
+  const { architecture, hasBackports } = options;
+  const names = [
+    ...new Set([
+      ...listStockPackages(architecture),
+      ...(options.hasSimulator ? SIMULATOR_PACKAGES : []),
+      ...options.addedPackages,
+    ]),
   ];
+  const packages = hasBackports ? selectBackports(names, architecture) : names;
   const recipeKey = computeCacheKey({
     SUITE: DEBIAN_SUITE,
     COMPONENTS: DEBIAN_COMPONENTS,
@@ -59,6 +69,7 @@ export function buildDebianBase(
         // The build has already made sure that it can run the programs of this architecture.
         "--skip=check/qemu",
         `--components=${DEBIAN_COMPONENTS.join(",")}`,
+        ...(hasBackports ? [`--setup-hook=${ADD_BACKPORTS_SOURCE_SCRIPT}`] : []),
         ...DPKG_EXCLUDED_PATHS.map((pattern) => `--dpkgopt=path-exclude=${pattern}`),
         "--dpkgopt=path-include=/usr/share/doc/*/copyright",
         // Syncing after each file takes most of the build time, and a crashed build starts over anyway.
@@ -74,7 +85,7 @@ export function buildDebianBase(
     );
     runBuildTool(["mv", output, path]);
   });
-  return { key, architecture, archive };
+  return { key, architecture, hasBackports, archive };
 }
 
 export function unpackDebianBase(base: DebianBaseArchive, directory: string): void {
@@ -118,22 +129,10 @@ export function findInstalledKernel(root: string): { readonly release: string; r
   const modules = join(root, "usr/lib/modules");
   const release = existsSync(modules) ? readdirSync(modules)[0] : undefined;
   if (release === undefined) throw new Error("no kernel was found in the Debian base system");
-  return { release, file: join(root, `boot/vmlinuz-${release}`) };
+  // The packages in backports keep the kernel and its configuration beside the modules.
+  const file = join(modules, release, "vmlinuz");
+  return { release, file: existsSync(file) ? file : join(root, `boot/vmlinuz-${release}`) };
 }
-
-/**
- * Copies a tree into the root and normalizes its permissions, because `cp -a` would keep the builder's owner and umask.
- * Directories become 755, and files 755 or 644 depending on their x bit.
- */
-export function copyTreeIntoRootfs(root: string, tree: string): void {
-  if (!existsSync(tree)) return;
-  runBuildTool(["cp", "-a", "--no-preserve=ownership", `${tree}/.`, root]);
-  const paths = [...new Glob("**/*").scanSync({ cwd: tree, onlyFiles: false, dot: true, followSymlinks: false })];
-  const plain = paths.map((path) => join(root, path));
-  if (plain.length > 0) runBuildTool(["chmod", "--", "u=rwX,go=rX", ...plain.filter((path) => !isLink(path))]);
-}
-
-const isLink = (path: string): boolean => lstatSync(path).isSymbolicLink();
 
 /** Runs a program in a chroot. It needs root but mounts nothing, so it works where mounting is forbidden. */
 export function runInChroot(root: string, argv: readonly string[], env: Readonly<Record<string, string>> = {}): string {

@@ -15,6 +15,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { buildChunkListTrailer } from "../../lib/bundle/chunks.ts";
+import { copyAddedFiles, copyTreeIntoRootfs, listFileModes } from "./copy-tree.ts";
 import type { K0sArtifact } from "./k0s.ts";
 import { runCachedStage, hashDirectoryTrees, computeCacheKey, runBuildTool, sha256File } from "./run.ts";
 import type { RootfsArtifact } from "./rootfs.ts";
@@ -84,10 +85,8 @@ export function assembleRootTree(rootfs: RootfsArtifact, options: RootImageOptio
   rmSync(root, { recursive: true, force: true });
   mkdirSync(dirname(root), { recursive: true });
   runBuildTool(["cp", "-al", rootfs.directory, root]);
-  const copyOverRoot = (tree: string) =>
-    runBuildTool(["cp", "-a", "--no-preserve=ownership", "--remove-destination", `${tree}/.`, root]);
-  copyOverRoot(options.k0s);
-  if (options.verifiedBoot !== undefined) copyOverRoot(options.verifiedBoot);
+  copyTreeIntoRootfs(root, options.k0s);
+  if (options.verifiedBoot !== undefined) copyTreeIntoRootfs(root, options.verifiedBoot);
   copyFileSync(options.binary, join(root, "usr/bin/corium"));
   chmodSync(join(root, "usr/bin/corium"), 0o755);
   symlinkSync("corium", join(root, "usr/bin/cctl"));
@@ -102,7 +101,7 @@ export function assembleRootTree(rootfs: RootfsArtifact, options: RootImageOptio
       join(root, "usr/lib/systemd/system/sysinit.target.wants/corium-dev-shell.service"),
     );
   }
-  if (options.added !== undefined) copyOverRoot(options.added);
+  if (options.added !== undefined) copyAddedFiles(root, options.added);
 }
 
 export function buildRootImage(rootfs: RootfsArtifact, options: RootImageOptions): RootImage {
@@ -114,7 +113,7 @@ export function buildRootImage(rootfs: RootfsArtifact, options: RootImageOptions
     version: options.version,
     releaseFiles: options.releaseFiles,
     verifiedBoot: options.verifiedBoot && hashDirectoryTrees([options.verifiedBoot]),
-    added: options.added && hashDirectoryTrees([options.added]),
+    added: options.added && [hashDirectoryTrees([options.added]), listFileModes(options.added)],
     epoch: options.epoch,
     shell: options.hasDevShell && DEV_SHELL_FILES,
     level: options.zstdLevel,

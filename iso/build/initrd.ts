@@ -6,7 +6,6 @@ import { type Architecture, ARCHITECTURES } from "../../lib/core/architecture.ts
 import { GRUB_BIOS_MODULES, installedGrubPrefix, renderDiskFinderGrubConfig } from "../grub.ts";
 import { checkInitrdContents, findMissingMicrocode } from "../initrd-content.ts";
 import {
-  copyTreeIntoRootfs,
   runInChroot,
   findInstalledKernel,
   listInstalledPackages,
@@ -16,6 +15,8 @@ import {
 } from "./base.ts";
 import type { DebianBaseArchive } from "./base.ts";
 import { writeBiosImages } from "./bios-images.ts";
+import { copyTreeIntoRootfs } from "./copy-tree.ts";
+import { checkDrivers, DRIVER_CHECK_SOURCES, readModuleIndex } from "./module-check.ts";
 import { BuildError, runCachedStage, hashDirectoryTrees, computeCacheKey } from "./run.ts";
 import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
 
@@ -46,7 +47,7 @@ function chooseMicrocode(root: string, mode: "early" | "no"): void {
 }
 
 /** Fails the build if the initramfs breaks a content rule, for example if it could touch a foreign disk. */
-function validateInitrd(root: string, name: string): void {
+function validateInitrd(root: string, name: "initrd" | "initrd-net", base: DebianBaseArchive): void {
   runInChroot(root, ["unmkinitramfs", `/${name}`, "/unpacked"]);
   const unpacked = existsSync(join(root, "unpacked/main")) ? join(root, "unpacked/main") : join(root, "unpacked");
   const contents = new Map<string, number>();
@@ -55,6 +56,7 @@ function validateInitrd(root: string, name: string): void {
   }
   const problems = checkInitrdContents(contents, readFileSync(join(unpacked, "etc/mdadm/mdadm.conf"), "utf8"));
   if (problems.length > 0) throw new BuildError(`${name} failed the initramfs content checks:\n${problems.join("\n")}`);
+  checkDrivers(unpacked, name, readModuleIndex(join(root, "usr/lib/modules", findInstalledKernel(root).release)), base);
   rmSync(join(root, "unpacked"), { recursive: true, force: true });
 }
 
@@ -71,7 +73,7 @@ export function buildBootFiles(base: DebianBaseArchive, options: InitrdOptions):
     installedCorePrefix: installedGrubPrefix,
     diskFinder: renderDiskFinderGrubConfig(),
     epoch,
-    recipe: hashDirectoryTrees([import.meta.path, join(import.meta.dir, "bios-images.ts")]),
+    recipe: hashDirectoryTrees([import.meta.path, join(import.meta.dir, "bios-images.ts"), ...DRIVER_CHECK_SOURCES]),
   });
   const directory = runCachedStage(cache, "boot", key, (target) => {
     const root = join(work, "initrd-root");
@@ -83,7 +85,7 @@ export function buildBootFiles(base: DebianBaseArchive, options: InitrdOptions):
     copyTreeIntoRootfs(root, join(repository, "iso/rootfs-storage"));
 
     const conf = join(root, "etc/initramfs-tools");
-    cpSync(join(repository, "iso/initramfs"), conf, { recursive: true });
+    copyTreeIntoRootfs(conf, join(repository, "iso/initramfs"));
     writeFileSync(join(conf, "corium-kept"), `${PERSISTENT_ETC_PATHS.join("\n")}\n`);
     const kernel = findInstalledKernel(root);
     cpSync(kernel.file, join(target, "vmlinuz"));
@@ -98,7 +100,7 @@ export function buildBootFiles(base: DebianBaseArchive, options: InitrdOptions):
         CORIUM_NETWORK: hasNetwork,
         SOURCE_DATE_EPOCH: String(epoch),
       });
-      validateInitrd(root, name);
+      validateInitrd(root, name, base);
       renameSync(join(root, name), join(target, name));
     }
     // The microcode hooks fail silently, so check the result.

@@ -23,7 +23,7 @@ export function fetchIpxeLoaders(
   { cache, work }: { readonly cache: string; readonly work: string },
   refresh: RefreshOptions,
 ): IpxeArtifact {
-  const recipeKey = computeCacheKey({ SUITE: DEBIAN_SUITE, FILES, format: 1 });
+  const recipeKey = computeCacheKey({ SUITE: DEBIAN_SUITE, FILES, format: 2 });
   const { path } = runRefreshedStage({ cache, name: "ipxe", recipeKey }, refresh, (target) => {
     const root = join(work, "ipxe-root");
     const keepPackage = `--extract-hook=cp "$1"/var/cache/apt/archives/ipxe_*.deb "$1"`;

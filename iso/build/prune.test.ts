@@ -1,9 +1,10 @@
 import { afterAll, expect, test } from "bun:test";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { Glob } from "bun";
-import { listKeptModules, listPackageFiles, removeMatchingPaths } from "./prune.ts";
+import { PRUNED_IMAGE_PATHS } from "../packages.ts";
+import { listKeptModules, listPackageFiles, removeMatchingPaths, replaceSymlinksWithHardLinks } from "./prune.ts";
 
 const parent = mkdtempSync(join(tmpdir(), "corium-prune-"));
 afterAll(() => rmSync(parent, { recursive: true }));
@@ -65,4 +66,15 @@ test.each(["drivers/gpu", "kernel/drivers/gpu/", "drivers/gpu/drm/{i915,xe}", "*
 
 test("refuses a glob that matches no module", () => {
   expect(() => listKeptModules(modules, ["drivers/gpus"])).toThrow("--keep-modules drivers/gpus: no module matches");
+});
+
+test("the firmware of an AMD CPU's graphics stays, even if it is a link to a pruned file of a graphics card", () => {
+  const names = ["bonaire_sdma.bin", "psp_13_0_10_sos.bin", "psp_13_0_11_ta.bin", "vcn_4_0_0.bin"];
+  const root = createTree(Object.fromEntries(names.map((name) => [`usr/lib/firmware/amdgpu/${name}`, name])));
+  const directory = join(root, "usr/lib/firmware/amdgpu");
+  symlinkSync("vcn_4_0_0.bin", join(directory, "vcn_4_0_2.bin"));
+  replaceSymlinksWithHardLinks(directory);
+  removeMatchingPaths(root, PRUNED_IMAGE_PATHS);
+  expect(readdirSync(directory).toSorted()).toEqual(["psp_13_0_11_ta.bin", "vcn_4_0_2.bin"]);
+  expect(readFileSync(join(directory, "vcn_4_0_2.bin"), "utf8")).toBe("vcn_4_0_0.bin");
 });

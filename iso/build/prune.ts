@@ -1,5 +1,5 @@
 /** Removes what a node does not need from the Debian tree, except for what a variant's additions depend on. */
-import { existsSync, lstatSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, linkSync, lstatSync, readdirSync, readFileSync, realpathSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { Glob } from "bun";
 import { findForbiddenImageFiles } from "../image-content.ts";
@@ -23,6 +23,20 @@ export function removeMatchingPaths(root: string, patterns: readonly string[], k
 }
 
 const isDirectory = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+
+/**
+ * Turns the symbolic links in a directory into hard links, so that each name can be pruned without affecting another.
+ * Debian links identical firmware files, even if one is for a CPU's graphics and the other for a graphics card.
+ */
+export function replaceSymlinksWithHardLinks(directory: string): void {
+  if (!isDirectory(directory)) return;
+  for (const entry of readdirSync(directory, { withFileTypes: true }).filter((each) => each.isSymbolicLink())) {
+    const path = join(directory, entry.name);
+    const target = realpathSync(path);
+    rmSync(path);
+    linkSync(target, path);
+  }
+}
 
 /**
  * Lists the kernel modules that the globs select, by file or by directory, with their dependencies. The paths are

@@ -26,12 +26,15 @@ import {
   PRUNED_KERNEL_MODULES,
   ROOTFS_PATHS_ONLY_FOR_KEEPALIVED,
   INITIAL_VAR_DIRECTORIES,
+  listGraphicsModules,
 } from "../packages.ts";
-import { copyTreeIntoRootfs, runInChroot, findInstalledKernel, unpackDebianBase } from "./base.ts";
+import { copyTreeIntoRootfs } from "./copy-tree.ts";
+import { checkDrivers, DRIVER_CHECK_SOURCES, readModuleIndex } from "./module-check.ts";
+import { runInChroot, findInstalledKernel, unpackDebianBase } from "./base.ts";
 import type { DebianBaseArchive } from "./base.ts";
 import type { BootFilesArtifact } from "./initrd.ts";
 import type { ImageAdditions } from "../variant.ts";
-import { listKeptModules, listPackageFiles, removeMatchingPaths } from "./prune.ts";
+import { listKeptModules, listPackageFiles, removeMatchingPaths, replaceSymlinksWithHardLinks } from "./prune.ts";
 import { BuildError, runCachedStage, hashDirectoryTrees, computeCacheKey, sha256File } from "./run.ts";
 
 export interface RootfsArtifact {
@@ -113,6 +116,7 @@ export function buildRootfs(
   options: { repository: string; cache: string; additions: ImageAdditions },
 ): RootfsArtifact {
   const trees = ["iso/rootfs", "iso/rootfs-storage"].map((path) => join(options.repository, path));
+  const keptModuleGlobs = [...listGraphicsModules(base.architecture), ...options.additions.keptModules];
   const key = computeCacheKey({
     base: base.key,
     boot: boot.key,
@@ -125,30 +129,34 @@ export function buildRootfs(
       PRUNED_IMAGE_PATHS,
       ROOTFS_PATHS_ONLY_FOR_KEEPALIVED,
       PRUNED_KERNEL_MODULES,
+      keptModuleGlobs,
       INITIAL_VAR_DIRECTORIES,
     ],
     additions: options.additions,
-    recipe: hashDirectoryTrees([import.meta.path, join(import.meta.dir, "prune.ts")]),
+    recipe: hashDirectoryTrees([import.meta.path, join(import.meta.dir, "prune.ts"), ...DRIVER_CHECK_SOURCES]),
   });
   const directory = runCachedStage(options.cache, "rootfs", key, (root) => {
     unpackDebianBase(base, root);
     for (const tree of trees) copyTreeIntoRootfs(root, tree);
     configure(root, boot);
     const kernel = findInstalledKernel(root).release;
+    const modules = join(root, "usr/lib/modules", kernel);
     // `/boot` is emptied below. k0s also looks for the kernel config here when it checks for the kernel features it
     // needs.
-    renameSync(join(root, `boot/config-${kernel}`), join(root, `usr/lib/modules/${kernel}/config`));
-    const modules = join(root, "usr/lib/modules", kernel);
-    const keptModules = listKeptModules(modules, options.additions.keptModules);
+    if (!existsSync(join(modules, "config"))) renameSync(join(root, `boot/config-${kernel}`), join(modules, "config"));
+    const moduleIndex = readModuleIndex(modules);
+    const keptModules = listKeptModules(modules, keptModuleGlobs);
     removeMatchingPaths(join(modules, "kernel"), PRUNED_KERNEL_MODULES, keptModules);
     runInChroot(root, ["depmod", kernel]);
     const keptFiles = listPackageFiles(root, options.additions.packages);
+    replaceSymlinksWithHardLinks(join(root, "usr/lib/firmware/amdgpu"));
     removeMatchingPaths(root, PRUNED_IMAGE_PATHS, keptFiles);
     // Longhorn mounts only /boot to read the kernel config, so a symbolic link would not do.
     cpSync(join(modules, "config"), join(root, `boot/config-${kernel}`));
     if (!existsSync(join(root, "usr/sbin/keepalived")))
       removeMatchingPaths(root, ROOTFS_PATHS_ONLY_FOR_KEEPALIVED, keptFiles);
     checkLibraries(root, base.architecture);
+    checkDrivers(root, "root", moduleIndex, base);
     const paths = new Glob("**").scanSync({ cwd: root, onlyFiles: false, followSymlinks: false });
     const problems = findForbiddenImageFiles([...paths]);
     if (problems.length > 0)

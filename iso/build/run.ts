@@ -19,6 +19,9 @@ import { join } from "node:path";
 /** A build failure that the user can fix. It is caught once, in build.ts. */
 export class BuildError extends Error {}
 
+/** Files and directories that the build creates end up in the image, where every service must be able to read them. */
+export const BUILD_UMASK = 0o022;
+
 export interface BuildToolSpawnOptions {
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;

@@ -2,7 +2,7 @@
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { MAX_INDEX_DAYS, writeSignedReleaseIndex } from "../../publish.ts";
-import { BuildError, logBuildProgress, runBuildTool } from "../run.ts";
+import { BUILD_UMASK, BuildError, logBuildProgress, runBuildTool } from "../run.ts";
 import { type BundleSigningKeyPair, resolveUpgradeBundleSigning } from "../signing.ts";
 import { chownToSudoUser } from "../sudo-user.ts";
 import { writeBillOfMaterials } from "./bill-of-materials.ts";
@@ -76,6 +76,7 @@ function release(options: ReleaseOptions): void {
   if (isRelease && runBuildTool(["git", "status", "--porcelain"], { cwd: repository }) !== "")
     throw new BuildError("the checkout has uncommitted changes, so nobody could reproduce this release");
   mkdirSync(dirname(out), { recursive: true });
+  process.umask(BUILD_UMASK);
   // The files appear together and at the end, so that a failed run leaves nothing that looks like a release.
   const work = mkdtempSync(`${out}.partial-`);
   try {

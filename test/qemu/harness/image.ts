@@ -16,6 +16,13 @@ export interface TestImage {
 const repository = join(import.meta.dir, "../../..");
 const images = join(repository, "out/vm-image");
 
+/** The options that all test images and their upgrade bundles share. CORIUM_VM_BACKPORTS=1 selects the newer kernel. */
+export const TEST_IMAGE_OPTIONS: readonly string[] = [
+  "--k0s=sim",
+  "--dev-shell",
+  ...(process.env["CORIUM_VM_BACKPORTS"] === "1" ? ["--backports"] : []),
+];
+
 export const locateImageFiles = (directory: string): TestImage => {
   const iso = readdirSync(directory)
     .filter((name) => name.endsWith(".iso"))
@@ -27,7 +34,7 @@ export const locateImageFiles = (directory: string): TestImage => {
 /** Builds a test image in the directory, with more options for `iso/build.ts`. */
 export async function buildImageInto(directory: string, options: readonly string[]): Promise<TestImage> {
   const script = join(repository, "iso/build.ts");
-  await runHostTool([process.execPath, script, "--k0s", "sim", "--dev-shell", "--out", directory, ...options]);
+  await runHostTool([process.execPath, script, ...TEST_IMAGE_OPTIONS, "--out", directory, ...options]);
   return locateImageFiles(directory);
 }
 

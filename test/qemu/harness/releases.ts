@@ -13,7 +13,7 @@ import { ensureDevelopmentSigner, type BundleSigningKeyPair } from "../../../iso
 import { MIGRATIONS } from "../../../state/migrations/list.ts";
 import { seededBytes } from "../../support/seed.ts";
 import { runHostTool } from "./disk.ts";
-import { readTestImageMetadata } from "./image.ts";
+import { locateImageFiles, TEST_IMAGE_OPTIONS } from "./image.ts";
 
 const repository = join(import.meta.dir, "../../..");
 
@@ -88,7 +88,7 @@ export async function buildTestRelease(
     mkdirSync(dirname(join(added, path)), { recursive: true, mode: 0o755 });
     writeFileSync(join(added, path), content, { mode: content.indexOf("#!") === 0 ? 0o755 : 0o644 });
   }
-  const options = ["--k0s", "sim", "--dev-shell", "--version", version, "--add", added, "--out", out];
+  const options = [...TEST_IMAGE_OPTIONS, "--version", version, "--add", added, "--out", out];
   await runHostTool([
     "env",
     `SOURCE_DATE_EPOCH=${getBuildEpochSeconds()}`,
@@ -98,9 +98,9 @@ export async function buildTestRelease(
     ...(changes.buildOptions ?? []),
   ]);
   rmSync(source, { recursive: true });
-  const { architecture } = readTestImageMetadata({ pxe: join(out, "pxe") });
-  rmSync(join(out, `corium-${version}-${architecture}.iso`));
-  const path = join(out, `corium-${version}-${architecture}.raucb`);
+  const { iso } = locateImageFiles(out);
+  rmSync(iso);
+  const path = iso.replace(/iso$/, "raucb");
   return { path, release: JSON.parse(readFileSync(`${path}.json`, "utf8")) as ReleaseMetadata };
 }
 
