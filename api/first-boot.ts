@@ -53,6 +53,18 @@ export interface FirstBootDisk {
   readonly snapshot?: DiskSnapshot;
 }
 
+/** The network interface that the first boot would choose for the node. */
+export interface FirstBootNetwork {
+  /** The interface of the node's address or, if an overlay provides that address, of the virtual IP. */
+  readonly interface: string;
+  /** Absent for a bond, VLAN or bridge. */
+  readonly mac?: string;
+  /** The node's address in the cluster. Absent if an overlay provides it. */
+  readonly address?: string;
+  /** Present if the document has a virtual IP. */
+  readonly virtualIpInterface?: string;
+}
+
 /** What a document would do to a machine that is not in service yet. */
 export interface FirstBootPlan {
   /** True if the machine runs from the ISO or from the network. */
@@ -61,6 +73,8 @@ export interface FirstBootPlan {
   readonly willInstall: boolean;
   /** Every disk that would be written, including those of the first boot that follows an installation. */
   readonly disks: readonly FirstBootDisk[];
+  /** The confirmation binds this choice. Absent if the node has no such interface yet, or is of an older release. */
+  readonly network?: FirstBootNetwork;
   /** The errors for which the installation or the first boot would refuse the document. */
   readonly problems: readonly Finding[];
   /** Findings about this machine that would not stop it. */

@@ -125,12 +125,13 @@ async function compareNodeWithDocument(
   if (!stored.ok) return stored;
   const secrets = await loadStoredOutboundPasswords(host, document, stored.value);
   let best: NodeComparison | undefined;
-  const { candidates, second } = await readAddressCandidates(host, document);
+  const { candidates, second, vrrpInterface } = await readAddressCandidates(host, document);
   for (const own of candidates) {
     const node = {
       hostname: hostname.value.trim(),
       machineId: machineId.value.trim(),
       addresses: chooseAddressesToRecord(document, own, second),
+      vrrpInterface,
     };
     const found = await compareRenderedFiles(dependencies, document, node, secrets);
     const compared = { ...found, node, k0sVersion: version.value };
@@ -146,22 +147,30 @@ async function compareNodeWithDocument(
 async function readAddressCandidates(
   host: Host,
   document: Document,
-): Promise<{ readonly candidates: readonly (string | undefined)[]; readonly second?: string }> {
+): Promise<{
+  readonly candidates: readonly (string | undefined)[];
+  readonly second?: string;
+  readonly vrrpInterface: string | undefined;
+}> {
   const config = await host.files.readText(K0S_CONFIG_PATH);
   const unit = await host.files.readText(k0sUnitFilePath(k0sUnitNameOf(document)));
   const found: unknown[] = [];
+  let link: unknown;
   if (config.ok) {
     const read = readYaml(config.value);
     const instances = valueAt(read, ["spec", "network", "controlPlaneLoadBalancing", "keepalived", "vrrpInstances"]);
     found.push(valueAt(read, ["spec", "api", "address"]), valueAt(read, ["spec", "storage", "etcd", "peerAddress"]));
-    if (Array.isArray(instances)) found.push(valueAt(instances[0], ["unicastSourceIP"]));
+    const instance: unknown = Array.isArray(instances) ? instances[0] : undefined;
+    found.push(valueAt(instance, ["unicastSourceIP"]));
+    link = valueAt(instance, ["interface"]);
   }
   const command = unit.ok ? parseK0sUnitCommand(unit.value) : undefined;
   const extra = command?.ok === true ? command.value.flags.get("kubelet-extra-args") : undefined;
   const [first, second] = /--node-ip=(\S+)/.exec(extra ?? "")?.[1]?.split(",") ?? [];
   found.push(first);
   const candidates = [undefined, ...new Set(found.filter((each) => typeof each === "string"))];
-  return { candidates, ...(second === undefined ? {} : { second }) };
+  const vrrpInterface = typeof link === "string" && document.ha.interface === undefined ? link : undefined;
+  return { candidates, vrrpInterface, ...(second === undefined ? {} : { second }) };
 }
 
 function readYaml(text: string): unknown {

@@ -34,12 +34,13 @@ export function renderExpectedFilesAndUnits({
   owned,
   handedOver,
 }: ExpectedNodeConfigInput): ExpectedFilesAndUnits {
-  const { hostname, machineId, addresses } = node;
+  const { hostname, machineId, addresses, vrrpInterface } = node;
   const rendered = renderNodeConfig({
     document,
     hostname,
     machineId,
     addresses,
+    vrrpInterface,
     uuids: uuidsOf(owned),
     ...(handedOver === undefined ? {} : { handedOver }),
   });

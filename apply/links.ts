@@ -1,4 +1,4 @@
-/** Checks changed `links` and `node.addresses` against the node's actual network. */
+/** Checks changed `links`, `node.addresses` and `ha.interface` against the node's actual network. */
 import type { Document } from "../config/document.ts";
 import { isAllowedNodeAddress } from "../config/node-addresses.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
@@ -10,6 +10,8 @@ import { lintOverlayAllowedIps } from "../provision/first-boot/lint.ts";
 import { predictNetworkState } from "../provision/network/predict.ts";
 import { findAddressChosenByK0s, lintNetworkInterfaces, lintNodeAddressesKept } from "../provision/network/lint.ts";
 import { isSameJson } from "../lib/core/canonical-json.ts";
+import type { AppliedConfigBaseline } from "../state/model.ts";
+import { lintVrrpInterfaceChange } from "./ha.ts";
 import { type ApplyRefusal, applyRefusal } from "./service/model.ts";
 
 /** Refuses a list that excludes an address by which the cluster knows the node. */
@@ -38,12 +40,13 @@ export async function checkLinkChanges(
   host: Host,
   running: Document,
   proposal: Document,
-  recorded: RecordedNodeIps,
+  { addresses: recorded, vrrpInterface }: Pick<AppliedConfigBaseline, "addresses" | "vrrpInterface">,
 ): Promise<ApplyRefusal | undefined> {
   const { addresses } = proposal.node;
   const hasNewLinks = !isSameJson(running.links ?? [], proposal.links ?? []);
   const hasNewAddresses = addresses !== undefined && !isSameJson(running.node.addresses ?? [], addresses);
-  if (!hasNewLinks && !hasNewAddresses) return undefined;
+  const hasNewInterface = running.ha.enabled && running.ha.interface !== proposal.ha.interface;
+  if (!hasNewLinks && !hasNewAddresses && !hasNewInterface) return undefined;
   const read = await readNetwork(host);
   if (!read.ok) return applyRefusal(503, read.error.code, `nothing was changed: ${read.error.message}`);
   const network = read.value;
@@ -58,7 +61,8 @@ export async function checkLinkChanges(
     ...(hasNewLinks ? lintNodeAddressesKept({ running, proposal, recorded, network }) : []),
     ...(hasNewAddresses ? lintNodeAddressesChange(proposal, recorded, network) : []),
   ];
+  if (problems.length === 0) problems.push(...lintVrrpInterfaceChange({ running, proposal, vrrpInterface, network }));
   if (problems.length === 0) return undefined;
-  const error = `these ${hasNewLinks ? "links" : "addresses"} are invalid for this node, so nothing was changed; see problems`;
+  const error = `these ${hasNewLinks ? "links" : hasNewAddresses ? "addresses" : "settings of the virtual IP"} are invalid for this node, so nothing was changed; see problems`;
   return applyRefusal(400, "invalid-document", error, { problems });
 }

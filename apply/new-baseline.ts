@@ -10,7 +10,7 @@ import { RENDER_VERSION } from "./render-version.ts";
 
 export interface ConfigBaselineInput extends Pick<
   AppliedConfigBaseline,
-  "hostname" | "machineId" | "addresses" | "k0sVersion" | "rendered" | "atMs"
+  "hostname" | "machineId" | "addresses" | "vrrpInterface" | "k0sVersion" | "rendered" | "atMs"
 > {
   readonly document: Document;
   readonly stored: AppliedConfigBaseline["document"];
@@ -24,5 +24,13 @@ export function buildConfigBaseline(input: ConfigBaselineInput): AppliedConfigBa
   const secrets = computeSecretFingerprints(input.secrets, input.fingerprintKey);
   const node = { hostname, machineId, addresses, k0sVersion, renderVersion: RENDER_VERSION };
   const hash = hashRenderInputs({ ...input, ...node, secrets });
-  return { ...node, document, inputHash: hash, secretFingerprints: secrets, rendered, atMs };
+  return {
+    ...node,
+    vrrpInterface: input.vrrpInterface,
+    document,
+    inputHash: hash,
+    secretFingerprints: secrets,
+    rendered,
+    atMs,
+  };
 }

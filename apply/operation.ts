@@ -283,7 +283,9 @@ function summarizeRenderInputs(
   const moved = move && {
     moved: { addresses: move.addresses, hasPeerAddress: move.hasPeerAddress, needsReboot: move.needsReboot === true },
   };
-  const grown = growth && { grown: { addresses: growth.addresses, endpoint: growth.endpoint } };
+  const grown = growth && {
+    grown: { addresses: growth.addresses, endpoint: growth.endpoint, vrrpInterface: growth.vrrpInterface },
+  };
   return { inputHash: hash, secretFingerprints: fingerprints, ...moved, ...grown };
 }
 
@@ -299,7 +301,16 @@ function recordBaseline(
     if (baseline === undefined) throw new Error("there is no baseline to replace");
     const document = state.documents.add({ text, atMs, requester, origin: "apply" });
     const node = { ...baseline, addresses: (moved ?? grown)?.addresses ?? baseline.addresses };
-    state.baseline.set({ ...node, document, inputHash: hash, secretFingerprints: fingerprints, rendered, atMs });
+    const vrrpInterface = grown?.vrrpInterface ?? baseline.vrrpInterface;
+    state.baseline.set({
+      ...node,
+      vrrpInterface,
+      document,
+      inputHash: hash,
+      secretFingerprints: fingerprints,
+      rendered,
+      atMs,
+    });
     const [running, proposal] = [baseline.document.text, text].map(
       (each) => parse(each, NOW_MS_FOR_APPLIED_DOCUMENT).document,
     );

@@ -40,6 +40,8 @@ export interface RecordedNodeIdentity {
   readonly hostname: string;
   readonly machineId: string;
   readonly addresses: RecordedNodeIps;
+  /** The name or MAC address of the interface that holds the virtual IP if the document names none. */
+  readonly vrrpInterface?: string | undefined;
   readonly k0sVersion?: string;
 }
 
@@ -119,10 +121,20 @@ export interface ApplyPlan {
 export function planApply(input: ApplyPlanInput): ApplyPlan {
   const { running, proposal, fingerprintKey, newSecrets = [], move, growth, tunnels = [], caller } = input;
   // The fields are picked one by one because callers may pass a whole baseline, which has a `document` of its own.
-  const { hostname, machineId, addresses } = input.node;
+  const { hostname, machineId, addresses, vrrpInterface } = input.node;
   const handedOver = input.handedOver === undefined ? {} : { handedOver: input.handedOver };
-  const render = (document: Document, at = addresses): RenderedNodeConfig =>
-    renderNodeConfig({ document, hostname, machineId, addresses: at, ...handedOver });
+  const render = (
+    document: Document,
+    changed?: Pick<ClusterGrowth, "addresses" | "vrrpInterface">,
+  ): RenderedNodeConfig =>
+    renderNodeConfig({
+      document,
+      hostname,
+      machineId,
+      addresses: changed?.addresses ?? addresses,
+      vrrpInterface: changed?.vrrpInterface ?? vrrpInterface,
+      ...handedOver,
+    });
   const diff = diffDocuments(running, proposal, {
     addresses,
     k0sVersion: input.node.k0sVersion,
@@ -148,7 +160,7 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
   });
   const emptyPlan = { files: [], charts: [], restarts: [], consequences: [], undo: [] };
   if (diff.result === "unchanged") return { diff, ...emptyPlan, warnings: [] };
-  const after = render(proposal, (move ?? growth)?.addresses);
+  const after = render(proposal, move ?? growth);
   if (diff.result === "refused") return { diff, ...emptyPlan, warnings: after.findings };
   const before = render(running);
   const files = changedFiles(before, after, input, diff);

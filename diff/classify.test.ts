@@ -381,7 +381,7 @@ test("a reordered list together with a host change restarts nothing", () => {
   expect(diffDocuments(baseline, proposal, options)).toMatchObject({ result: "reconcilable", restarts: [] });
 });
 
-test("refuses a new virtual IP, or a new interface for it, on a running cluster", () => {
+test("refuses a new virtual IP on a running cluster, and leaves a new interface for it to the node to check", () => {
   const ha = (virtualIP: string, more: object = {}) =>
     makeDocument({ role: "controller", ha: { enabled: true, authPass: "x", virtualIP, ...more } });
   const refused = (proposal: ReturnType<typeof ha>) => {
@@ -389,8 +389,7 @@ test("refuses a new virtual IP, or a new interface for it, on a running cluster"
     return [result, ...fields.map(({ path, class: kind }) => `${path} ${kind}`)];
   };
   expect(refused(ha("10.0.0.6/24"))).toEqual(["refused", "ha.virtualIP immutable"]);
-  // Adding a VLAN or a bridge underneath the virtual IP changes its interface.
-  expect(refused(ha("10.0.0.5/24", { interface: "eth0.7" }))).toEqual(["refused", "ha.interface immutable"]);
+  expect(refused(ha("10.0.0.5/24", { interface: "eth0.7" }))).toEqual(["reconcilable", "ha.interface safe"]);
 });
 
 test("shows secrets as fingerprints that depend on the secret and the key", () => {

@@ -69,6 +69,12 @@ export function chooseAddressesToRecord(
 export const getVirtualIp = (ha: Document["ha"] | undefined): string | undefined =>
   ha?.enabled === true ? ha.virtualIP?.split("/")[0] : undefined;
 
+/** Fills in `ha.interface`. Without it, k0s takes the default route's interface at each start, and exits if there is none. */
+export const withVrrpInterface = (document: Document, recorded: string | undefined): Document =>
+  recorded === undefined || !document.ha.enabled
+    ? document
+    : { ...document, ha: { ...document.ha, interface: document.ha.interface ?? recorded } };
+
 /** Lists the addresses in a document at which another controller may respond. */
 export function listControllerAddresses({ cluster, ha }: Document): readonly string[] {
   const peers = ha.enabled ? ha.unicastPeers : [];

@@ -5,6 +5,7 @@
 import type { Document } from "../config/document.ts";
 import { k0sUnitNameOf } from "../k0s/argv.ts";
 import { k0sArgvForDisplay } from "../k0s/paths.ts";
+import { withVrrpInterface } from "../k0s/addresses.ts";
 import { renderK0sConfig } from "../k0s/render.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { Finding } from "../lib/core/finding.ts";
@@ -19,6 +20,8 @@ export interface NodeRenderInput {
   readonly hostname: string;
   readonly machineId: string;
   readonly addresses: RecordedNodeIps;
+  /** The name or MAC address of the interface that holds the virtual IP if the document names none. */
+  readonly vrrpInterface?: string | undefined;
   /** The manifest stack that GitOps now owns. It is not rendered, even if the document still has it. */
   readonly handedOver?: string;
   /**
@@ -44,7 +47,10 @@ export function renderNodeConfig(input: NodeRenderInput): RenderedNodeConfig {
   const { document, addresses } = input;
   const hostname = chooseHostname(document, input.hostname, input.machineId);
   const manifests = document.manifests.filter(({ name }) => name !== input.handedOver);
-  const k0s = renderK0sConfig({ document: { ...document, manifests }, addresses });
+  const k0s = renderK0sConfig({
+    document: { ...withVrrpInterface(document, input.vrrpInterface), manifests },
+    addresses,
+  });
   const files = NODE_CONFIG_PARTS.flatMap((part) => {
     const partFiles = part.render({ ...input, hostname, k0s });
     // A file outside the part's declared paths would be lost at the next boot, and no hook would run when it changes.

@@ -2,6 +2,7 @@ import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { DocumentRow } from "./documents.ts";
 import { rowToStoredDocument } from "./documents.ts";
 import type { AppliedConfigBaseline, RenderedFileDigests } from "./model.ts";
+import { createKeyValueRepository } from "./meta.ts";
 import type { Database } from "./sqlite.ts";
 
 /**
@@ -28,6 +29,8 @@ interface Row extends Omit<DocumentRow, "at_ms"> {
 }
 
 export function createConfigBaselineRepository(database: Database): ConfigBaselineRepository {
+  // The VRRP interface is not in the row, because an earlier release must be able to open the database after a rollback.
+  const meta = createKeyValueRepository(database);
   const select = database.prepare<[], Row>(
     `SELECT b.*, d.at_ms AS document_at_ms, d.requester, d.origin, d.sha256, d.text
      FROM baseline b JOIN documents d ON d.id = b.document_id`,
@@ -41,10 +44,14 @@ export function createConfigBaselineRepository(database: Database): ConfigBaseli
   return {
     get() {
       const row = select.get();
-      return row === undefined ? undefined : toBaseline(row);
+      if (row === undefined) return undefined;
+      const vrrpInterface = meta.get("vrrp-interface");
+      return { ...toBaseline(row), ...(vrrpInterface !== undefined && { vrrpInterface }) };
     },
-    set: (baseline) =>
-      void replace.run(
+    set: database.transaction((baseline: AppliedConfigBaseline) => {
+      if (baseline.vrrpInterface === undefined) meta.remove("vrrp-interface");
+      else meta.set("vrrp-interface", baseline.vrrpInterface);
+      replace.run(
         baseline.document.id,
         baseline.hostname,
         baseline.machineId,
@@ -55,7 +62,8 @@ export function createConfigBaselineRepository(database: Database): ConfigBaseli
         JSON.stringify(baseline.rendered),
         JSON.stringify(baseline.secretFingerprints),
         baseline.atMs,
-      ),
+      );
+    }),
   };
 }
 

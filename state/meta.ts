@@ -20,6 +20,10 @@ export type StateMetadataKey =
   | "wipe-own"
   /** The disks that each document selected when an operator sent it (supervisor/first-boot/confirmed-disks.ts). */
   | "confirmed-disks"
+  /** The network interface that the last document's confirmed plan showed (supervisor/first-boot/node-link.ts). */
+  | "confirmed-link"
+  /** The part of the baseline that names the interface of the virtual IP (state/baseline.ts). */
+  | "vrrp-interface"
   /** The random key for secret fingerprints. It is never shown. */
   | "fingerprint-key"
   /** A keyed fingerprint of the last join token and its source (supervisor/first-boot/join-token.ts). */

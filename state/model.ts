@@ -50,6 +50,8 @@ export interface AppliedConfigBaseline {
   readonly hostname: string;
   readonly machineId: string;
   readonly addresses: RecordedNodeIps;
+  /** The name or MAC address of the interface that holds the virtual IP if the document names none. */
+  readonly vrrpInterface?: string | undefined;
   readonly k0sVersion: string;
   readonly inputHash: string;
   readonly renderVersion: number;

@@ -17,7 +17,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { lintHa } from "../../provision/first-boot/ha-lint.ts";
 import { probeNetwork } from "../../provision/first-boot/probe-network.ts";
-import { findVrrpLink } from "../../provision/machine/addresses.ts";
+import { findVrrpLink, selectVrrpInterface } from "../../provision/machine/addresses.ts";
 import type { NetworkState } from "../../provision/machine/facts.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
@@ -97,7 +97,8 @@ async function prepareController(
   if (!kubelet.ok) return kubelet;
   // A controller's kubelet keeps using its own machine. Only a former endpoint is replaced, because it may go away.
   const edits = isSameHost(kubelet.value?.server, running.cluster.endpoint) ? (kubelet.value?.edits ?? []) : [];
-  return ok({ endpoint, addresses, edits: [...unit.value, ...edits] });
+  const vrrpInterface = selectVrrpInterface(proposal, network.value);
+  return ok({ endpoint, addresses, vrrpInterface, edits: [...unit.value, ...edits] });
 }
 
 /** Runs the checks that the first controller of a new cluster runs for its virtual IP. */

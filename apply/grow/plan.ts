@@ -20,6 +20,8 @@ export interface ClusterGrowth {
   readonly previousServer?: string;
   /** The addresses to record in the baseline. */
   readonly addresses: RecordedNodeIps;
+  /** The name or MAC address of the interface that holds the virtual IP if the document names none. */
+  readonly vrrpInterface?: string | undefined;
   /** The files that are edited in place, because they are not rendered from the document. */
   readonly edits: readonly FileEdit[];
 }

@@ -33,13 +33,13 @@ import {
  */
 export async function prepareAddressMove(
   { host, paths, state }: Pick<ApplyDependencies, "host" | "paths" | "state">,
-  { hostname, addresses: recorded }: AppliedConfigBaseline,
+  { hostname, addresses: recorded, vrrpInterface }: AppliedConfigBaseline,
   request: Pick<AddressMoveInput, "running" | "proposal" | "address"> & { readonly skipsQuorumCheck: boolean },
 ): Promise<Result<AddressMove | undefined, AppError>> {
   const { running, proposal, skipsQuorumCheck } = request;
   const network = await readNetwork(host);
   if (!network.ok) return network;
-  const planned = planAddressMove({ ...request, recorded, network: network.value });
+  const planned = planAddressMove({ ...request, recorded, vrrpInterface, network: network.value });
   if (!planned.ok || planned.value === undefined) return planned;
   const isStranded = planned.value.hasPeerAddress && !planned.value.isHeld && (await isMemberStranded(host, state));
   const move = isStranded ? { ...planned.value, isHeld: true } : planned.value;

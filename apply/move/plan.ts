@@ -12,7 +12,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import {
   deriveNodeAddresses,
   findRequestedAddress,
-  findVrrpLink,
+  findVrrpLinkInUse,
   selectNodeAddresses,
 } from "../../provision/machine/addresses.ts";
 import {
@@ -50,6 +50,7 @@ export interface AddressMoveInput {
   readonly running: Document;
   readonly proposal: Document;
   readonly recorded: RecordedNodeIps;
+  readonly vrrpInterface?: string | undefined;
   readonly network: NetworkState;
   /**
    * The target address. Defaults to the recorded address if the node keeps it, and otherwise to the one a first boot
@@ -123,7 +124,7 @@ export function planAddressMove(input: AddressMoveInput): Result<AddressMove | u
     isLeased: target.isDynamic,
     hasPeerAddress: canHaveMultipleControllers(running) && overlayNodeAddress(running) === undefined,
   };
-  return checkTargetAddress(running, move) ?? checkVirtualIpSubnet(proposal, predicted, target) ?? ok(move);
+  return checkTargetAddress(running, move) ?? checkVirtualIpSubnet(input, predicted, target) ?? ok(move);
 }
 
 /** Returns the recorded address that is on a link. With an overlay, only VRRP uses one. */
@@ -132,17 +133,17 @@ export const linkAddressOf = ({ unicastSourceIp, nodeIp }: RecordedNodeIps): str
 
 /** A controller must be able to take over the virtual IP, and its own address is the source of its VRRP packets. */
 function checkVirtualIpSubnet(
-  document: Document,
+  { proposal: document, vrrpInterface }: AddressMoveInput,
   network: NetworkState,
   { address, prefix }: LinkAddress,
 ): Result<never, AppError> | undefined {
   const vip = getVirtualIp(document.ha);
   if (vip === undefined || document.role === "worker") return undefined;
-  const link = findVrrpLink(document, network);
+  const link = findVrrpLinkInUse(document, vrrpInterface, network);
   if (findAddress(link?.addresses ?? [], address) === undefined) {
     return refuseMove(
-      `${address} is not on ${link?.name ?? "the interface of the default route"}, which the virtual IP ${vip} uses`,
-      "choose an address on that interface",
+      `${address} is not on ${link?.name ?? "the interface"}, which the virtual IP ${vip} uses`,
+      "choose an address on that interface, or set ha.interface",
     );
   }
   if (ipRangesOverlap(`${address}/${prefix}`, vip)) return undefined;

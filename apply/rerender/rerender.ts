@@ -121,6 +121,27 @@ export async function rerenderOnTrialBoot(
   return secrets.ok ? runK0sConfigValidate(host, config.value, secrets.value) : secrets;
 }
 
+/** Records another interface for the virtual IP and writes it to k0s.yaml, which k0s reads at its next start. */
+export async function rerenderWithVrrpInterface(
+  dependencies: RerenderDependencies,
+  document: Document,
+  vrrpInterface: string,
+  event: NewEvent,
+): Promise<void> {
+  const { state } = dependencies;
+  const started = beginOperation(dependencies, "render", { kind: "document" }, RERENDER_STEPS);
+  if (!started.ok) return;
+  const run = started.value;
+  const recorded = state.baseline.get();
+  if (recorded === undefined) throw new Error("there is no baseline to change");
+  const baseline = { ...recorded, vrrpInterface };
+  const renderVersion = dependencies.renderVersion ?? RENDER_VERSION;
+  const done = await executeRerender({ dependencies, run, baseline, document, renderVersion, isDone: true });
+  if (done.ok) return run.succeed(event);
+  const message = `failed to change the interface of the virtual IP: ${done.error.message}`;
+  run.fail(formatError(done.error), { kind: "render-failed", severity: "error", message });
+}
+
 function renderedEvent(left: readonly string[]): NewEvent {
   const later = left.length === 0 ? "" : `; files left pending: ${left.join(", ")}`;
   return {

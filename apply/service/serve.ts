@@ -134,7 +134,7 @@ export async function handleApplyRequest(
     const error = `this document does not change the node's address ${baseline.addresses.nodeIp}: apply it with \`cctl apply\`, or choose another of the node's addresses with --address; nothing was changed`;
     return applyRefusal(409, ADDRESS_MOVE_REFUSED_CODE, error);
   }
-  const linksRefusal = await checkLinkChanges(host, running, proposal, addresses);
+  const linksRefusal = await checkLinkChanges(host, running, proposal, { ...baseline, addresses });
   if (linksRefusal !== undefined) return linksRefusal;
   const volumesRefusal = await checkVolumesChange(host, running, proposal);
   if (volumesRefusal !== undefined) return volumesRefusal;

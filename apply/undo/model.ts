@@ -28,7 +28,7 @@ export interface UncommittedApply extends Pick<AppliedConfigBaseline, "rendered"
     readonly needsReboot?: boolean;
   };
   /** For a growth, the addresses to record and the cluster's new endpoint. */
-  readonly grown?: { readonly addresses: AppliedConfigBaseline["addresses"]; readonly endpoint: string };
+  readonly grown?: Pick<AppliedConfigBaseline, "addresses" | "vrrpInterface"> & { readonly endpoint: string };
   readonly charts: { readonly names: readonly string[]; readonly before: readonly (readonly [string, ChartState])[] };
 }
 

@@ -1,5 +1,7 @@
 /** Has each machine dry-run its new document, and decides from the response what happens to that machine. */
 import type { ApplyAnswer } from "../../api/wire.ts";
+import { getMachineEndpoint } from "../../config/cluster/model.ts";
+import { parseIp } from "../../config/ip.ts";
 import { JOIN_TOKEN_SECRET } from "../../config/cluster/render.ts";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
 import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
@@ -82,6 +84,13 @@ async function readSecrets(
   return ok(secrets);
 }
 
+/** Tells a new machine which of its ports the file means. An older node ignores a header, but would refuse a field. */
+function toInterfaceHeader({ machine }: RenderedMachine): Readonly<Record<string, string>> {
+  const host = getMachineEndpoint(machine)?.host ?? "";
+  const hints = [parseIp(host) && host, machine.mac].filter((hint) => hint !== undefined);
+  return hints.length === 0 ? {} : { "Corium-Interface": hints.join(", ") };
+}
+
 async function dryRunMachine(
   one: RenderedMachine,
   readSecret: ReadSecret,
@@ -110,7 +119,7 @@ async function dryRunMachine(
   const response =
     first !== undefined && Object.keys(secrets).length === 0
       ? first
-      : await client.post("/v1/config?dryRun=true", { ...body, secrets });
+      : await client.post("/v1/config?dryRun=true", { ...body, secrets }, toInterfaceHeader(one));
   const problems = lintMissingSecrets(filterMissingSecrets(files, first ?? response), secrets);
   const action = status.bootstrapped ? "change" : "set-up";
   if (!response.ok) {

@@ -1,5 +1,5 @@
 /** Formats what a document would do to a machine before its first boot. All values come from a node, so they are escaped. */
-import type { FirstBootDisk, FirstBootPlan, InstallOffer } from "../../api/wire.ts";
+import type { FirstBootDisk, FirstBootNetwork, FirstBootPlan, InstallOffer } from "../../api/wire.ts";
 import { formatInstallLine } from "../../config/with-install.ts";
 import { describeDisk } from "../../disks/describe.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
@@ -20,6 +20,7 @@ export function formatFirstBootPlan(plan: FirstBootPlan, paint: Colorizer): read
     ...(disks.length === 0 && problems.length === 0 && !plan.isLive ? ["writes no data disk"] : []),
     ...(disks.length === 0 ? [] : [plan.willInstall ? "installs Corium and reboots; disks:" : "disks:"]),
     ...disks.map((disk) => `  ${formatDisk(disk, paint)}`),
+    ...(plan.network === undefined ? [] : [formatNetwork(plan.network)]),
     ...(problems.length === 0 ? [] : [paint(refusal, "red")]),
     ...formatFindings(problems).map((line) => `  ${line}`),
     ...formatFindings(warnings),
@@ -35,6 +36,15 @@ const NOTHING_INSTALLED =
 
 const formatFindings = (findings: readonly Finding[]): readonly string[] =>
   findings.flatMap((finding) => formatFinding(finding).split("\n")).map((line) => escapeControlChars(line));
+
+function formatNetwork({ interface: name, mac, address, virtualIpInterface }: FirstBootNetwork): string {
+  const describe = (link: string): string => (link === name && mac !== undefined ? `${link} (${mac})` : link);
+  const uses = [
+    ...(address === undefined ? [] : [`node address ${address} on ${describe(name)}`]),
+    ...(virtualIpInterface === undefined ? [] : [`virtual IP on ${describe(virtualIpInterface)}`]),
+  ];
+  return escapeControlChars(`network: ${uses.join("; ")}`);
+}
 
 function formatDisk({ description, use, effect, content }: FirstBootDisk, paint: Colorizer): string {
   const holds = content === "" ? "" : `; contains ${content}`;

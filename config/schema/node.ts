@@ -52,7 +52,7 @@ export const nodeBlockSchema = z
         class: "host",
         normal: (list: readonly string[] = []) => (list.length === 0 ? undefined : list.map(normalizeSourceRange)),
         description:
-          "Addresses or subnets from which the node takes its address for the kubelet, the Kubernetes API and etcd. In each IP family, the first entry that matches one of the machine's addresses is used. Default: the address on the interface of the default route or of the virtual IP.",
+          "Addresses or subnets from which the node takes its address for the kubelet, the Kubernetes API and etcd. In each IP family, the first entry that matches one of the machine's addresses is used. Default: the address on the interface of the virtual IP, of the cluster file's address, or of the default route.",
         rule: "needs an IPv4 entry; not allowed if an overlay has nodeAddress; on a running node, a list that excludes its address needs a move",
         examples: [["198.51.100.0/24"], ["198.51.100.11", "2001:db8:1::/64"]],
       }),

@@ -54,9 +54,10 @@ export const haSchema = z
       .optional()
       .meta({
         valueless: "told",
-        class: "immutable",
+        class: "safe",
         normal: (match?: string) => match && normalizeInterfaceMatch(match),
-        description: "Network interface for the virtual IP. Default: the interface with the default route.",
+        description:
+          "Network interface for the virtual IP. Default: the interface that is in the virtual IP's subnet at the first boot.",
         rule: "an interface name, or a MAC address that no other interface has",
         examples: ["eno1", "52:54:00:12:34:56"],
       }),

@@ -27,7 +27,9 @@ export function lintHa({ document, facts, probes, hasK0sRecord, isGrowing }: HaL
   const path = "ha.virtualIP";
   if (link === undefined) {
     const problem =
-      ha.interface === undefined ? "there is no default route" : `there is no interface '${ha.interface}'`;
+      ha.interface === undefined
+        ? `none has an address in the subnet of ${ha.virtualIP}`
+        : `there is no interface '${ha.interface}'`;
     const candidates = listVrrpLinkCandidates(document, facts).map(({ name }) => name);
     if (candidates.length > 0) {
       const message = `${candidates.length} interfaces have the MAC address '${ha.interface}': ${candidates.join(", ")}`;

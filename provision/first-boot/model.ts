@@ -65,6 +65,8 @@ export interface RecordAppliedConfigStep extends StepBase {
   readonly hostname: string;
   readonly machineId: string;
   readonly addresses: RecordedNodeIps;
+  /** The name or MAC address of the interface that holds the virtual IP if the document names none. */
+  readonly vrrpInterface?: string | undefined;
   readonly k0sVersion: string;
   /** The paths of all rendered files. Their digests are computed when the step runs. */
   readonly rendered: readonly string[];

@@ -1,6 +1,7 @@
 /**
  * Applies the document's network settings at first boot, before anything needs them. No operator is there to confirm
- * them, so the node checks them itself and rolls back links that work worse than those it booted with.
+ * them, so the node checks them itself and rolls back links that work worse than those it booted with. Links that are
+ * merely down are tried again until they come up.
  */
 import type { Document } from "../../config/document.ts";
 import { findOutdatedRenderedFiles } from "../../lib/files/write.ts";
@@ -12,14 +13,18 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { findOwnAddressOnLink } from "../machine/addresses.ts";
-import { lintRequestedAddresses } from "../machine/address-lint.ts";
 import { findStaleConfigArtifacts } from "./earlier/remove.ts";
 import { findDefaultRoute, listGlobalAddresses, isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
 import { readNetwork } from "../network/read.ts";
 import { applyConfigPartFiles } from "../parts/change.ts";
 import { lintNetworkInterfaces } from "../network/lint.ts";
 import { readUnmetLinkConditions, waitForNetworkConditions } from "../network/hooks.ts";
-import { findLinkById, parseDesiredLinkState, type DesiredLinkState } from "../network/parse.ts";
+import {
+  findLinkById,
+  listUnmetLinkConditions,
+  parseDesiredLinkState,
+  type DesiredLinkState,
+} from "../network/parse.ts";
 import {
   RESOLVED_CONFIG_FILE,
   NETWORKD_FILE_PREFIX,
@@ -38,6 +43,17 @@ export interface FirstBootNetworkDependencies {
 }
 
 type AsyncResult = Promise<Result<void, AppError>>;
+
+/** Links that are `down` lack a carrier or a lease, which may still come. Links that are `cut-off` have a wrong gateway. */
+type LinksVerdict = { readonly kind: "up" } | FailedLinks;
+interface FailedLinks {
+  readonly kind: "down" | "cut-off";
+  readonly reason: string;
+  readonly isRolledBack: boolean;
+}
+
+/** Links that are down are tried again this often. Each try makes a node on its boot network unreachable for a while. */
+const LINKS_RETRY_MS = 300_000;
 
 /** This marker file exists from just before the link files are written until they have been verified. */
 export const unverifiedLinksMarkerPath = ({ stateDir }: Pick<NodePaths, "stateDir">): string =>
@@ -68,23 +84,53 @@ export async function verifyKeptNetworkOrRevert(ports: FirstBootNetworkDependenc
     files.push({ path, mode: 0o644, content: text.value });
   }
   const verdict = await applyLinksOrRevert(ports, files);
-  if (verdict.ok && !verdict.value.ok)
-    ports.warn(`network settings kept from before the reset: ${verdict.value.error.message}`);
+  if (verdict.ok && verdict.value.kind !== "up")
+    ports.warn(`network settings kept from before the reset: ${describeFailedLinks(verdict.value)}`);
   return verdict.ok ? ok(undefined) : verdict;
 }
 
+/** Returns a message that says what the document's links are waiting for, or undefined once they are up. */
+export type FirstBootNetworkSetup = () => Promise<Result<string | undefined, AppError>>;
+
 /**
- * Applies the document's links, DNS and NTP settings, and removes those of an earlier document in this first boot. It
- * is safe to run again.
+ * Returns a function that applies the document's links, DNS and NTP settings, and removes those of an earlier document in
+ * this first boot. Call it repeatedly until the links are up.
  */
-export async function applyFirstBootNetwork(ports: FirstBootNetworkDependencies, document: Document): AsyncResult {
-  const { host, warn } = ports;
-  const links = renderNetworkdFiles(document);
-  const applied =
-    links.length === 0 ? await replaceLinkFiles(ports, []) : await applyDocumentLinks(ports, document, links);
-  if (!applied.ok) return applied;
-  // The lease of a second interface may come late. If it never does, the plan refuses the document.
-  await waitForNetworkConditions(host, () => findMissingNodeAddresses(host, document), ports.report);
+export function createFirstBootNetworkSetup(
+  ports: FirstBootNetworkDependencies,
+  document: Document,
+): FirstBootNetworkSetup {
+  const { host } = ports;
+  const files = renderNetworkdFiles(document);
+  let isDone = false;
+  let last: { readonly message: string; readonly atMs: number; readonly links: string | undefined } | undefined;
+  return async () => {
+    if (isDone) return ok(undefined);
+    if (last !== undefined && host.clock.monotonicMs() - last.atMs < LINKS_RETRY_MS) {
+      if ((await summarizeLinks(host, files)) === last.links) return ok(last.message);
+    }
+    const applied = await applyDocumentLinks(ports, document, files);
+    if (!applied.ok) return applied;
+    if (applied.value !== undefined) {
+      last = { message: applied.value, atMs: host.clock.monotonicMs(), links: await summarizeLinks(host, files) };
+      return applied;
+    }
+    const written = await applyDnsAndNtp(ports, document);
+    isDone = written.ok;
+    return written.ok ? ok(undefined) : written;
+  };
+}
+
+/** Returns a text that changes when another try is worthwhile, such as when an interface or a carrier appears. */
+async function summarizeLinks(host: Host, files: readonly RenderedFile[]): Promise<string | undefined> {
+  const network = await readNetwork(host);
+  if (!network.ok) return undefined;
+  const carriers = network.value.links.filter(isPhysicalNic).map(({ name, hasCarrier }) => [name, hasCarrier]);
+  const wanted = files.map(({ content }) => parseDesiredLinkState(content));
+  return JSON.stringify([carriers, listUnmetLinkConditions(wanted, network.value)]);
+}
+
+async function applyDnsAndNtp({ host, warn }: FirstBootNetworkDependencies, document: Document): AsyncResult {
   const files = [...renderDnsFiles(document), ...renderNtpFiles(document)];
   const unwanted = [RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE].filter(
     (path) => !files.some((file) => file.path === path),
@@ -100,79 +146,99 @@ async function applyDocumentLinks(
   ports: FirstBootNetworkDependencies,
   document: Document,
   files: readonly RenderedFile[],
-): AsyncResult {
-  const { host, report } = ports;
-  // A network interface with a slow driver may appear after this program has started.
-  const problems = await waitForNetworkConditions(host, () => findInterfaceProblems(host, document), report);
-  if (problems.length > 0) {
+): ReturnType<FirstBootNetworkSetup> {
+  const { host } = ports;
+  if (files.length === 0) {
+    const removed = await replaceLinkFiles(ports, []);
+    return removed.ok ? ok(undefined) : removed;
+  }
+  const network = await readNetwork(host);
+  if (!network.ok) return ok(`waiting for the network: ${network.error.message}`);
+  const problems = lintNetworkInterfaces(document, network.value);
+  if (problems.some(({ code }) => code !== "no-card")) {
     return fail("refused", "the document's links cannot be applied to this machine; nothing was changed", {
-      details: problems.flatMap((finding) => finding.split("\n")),
+      details: problems.flatMap((finding) => formatFinding(finding).split("\n")),
       hint: "fix the document or the machine, then run 'cctl retry'",
     });
+  }
+  // A network interface with a slow driver may appear after this program has started.
+  if (problems.length > 0) {
+    const missing = problems.map(({ message }) => message).join("; ");
+    return ok(`waiting for the document's links: ${missing}; ${problems[0]?.hint ?? ""}`);
   }
   const marked = await host.files.write(unverifiedLinksMarkerPath(ports.paths), "", { mode: 0o600 });
   if (!marked.ok) return marked;
   const verdict = await applyLinksOrRevert(ports, files);
-  const unmarked = verdict.ok ? await host.files.remove(unverifiedLinksMarkerPath(ports.paths)) : verdict;
+  if (!verdict.ok) return verdict;
+  const unmarked = await host.files.remove(unverifiedLinksMarkerPath(ports.paths));
   if (!unmarked.ok) return unmarked;
-  return verdict.ok ? verdict.value : verdict;
+  if (verdict.value.kind === "up") return ok(undefined);
+  const { kind, reason, isRolledBack } = verdict.value;
+  if (kind === "down") {
+    const meanwhile = isRolledBack ? "; using the boot-time network settings until the next try" : "";
+    return ok(`waiting for the document's links: ${reason}${meanwhile}`);
+  }
+  return fail("cut-off", describeFailedLinks(verdict.value), {
+    hint: "fix the cabling and run 'cctl retry' or reboot, or fix the document and run 'cctl apply'",
+  });
 }
 
-async function findMissingNodeAddresses(host: Host, document: Document): Promise<readonly string[]> {
-  if (document.node.addresses === undefined) return [];
-  const network = await readNetwork(host);
-  return (network.ok ? lintRequestedAddresses(document, network.value) : [network.error]).map(({ message }) => message);
-}
-
-async function findInterfaceProblems(host: Host, document: Document): Promise<readonly string[]> {
-  const network = await readNetwork(host);
-  return network.ok
-    ? lintNetworkInterfaces(document, network.value).map((one) => formatFinding(one))
-    : [network.error.message];
-}
+const describeFailedLinks = ({ reason, isRolledBack }: FailedLinks): string =>
+  isRolledBack
+    ? `the document's links cut this node off from the network and were rolled back: ${reason}`
+    : `the document's links failed to come up: ${reason}`;
 
 /**
- * Applies link files and reverts them if the boot network works better. The inner result says whether the links work.
- * An outer error means that they may be left partly applied.
+ * Applies link files and reverts them if the boot network works better. The links get a second try after that network
+ * has had its own, because a switch or router may have started in between. An error means that they may be left partly
+ * applied.
  */
 async function applyLinksOrRevert(
   ports: FirstBootNetworkDependencies,
   files: readonly RenderedFile[],
-): Promise<Result<Awaited<AsyncResult>, AppError>> {
+): Promise<Result<LinksVerdict, AppError>> {
   const { host, report, warn } = ports;
-  const wanted = files.map(({ content }) => parseDesiredLinkState(content));
-  const waitForLinks = () => waitForNetworkConditions(host, () => readUnmetLinkConditions(host, wanted), report);
   report("configuring the document's network links");
-  const set = await replaceLinkFiles(ports, files);
-  if (!set.ok) return set;
-  const down = await waitForLinks();
-  const unmet =
-    down.length > 0 ? down : await waitForNetworkConditions(host, () => findUnreachableGateways(host, wanted), report);
-  if (unmet.length === 0) return ok(ok(undefined));
-  const reason = unmet.join("; ");
+  const first = await tryLinks(ports, files);
+  if (!first.ok || first.value.kind === "up") return first;
   const reverted = await replaceLinkFiles(ports, []);
   if (!reverted.ok) return reverted;
-  const trying = `${reason}; trying the boot-time network settings`;
-  const bootNetworkProblems = await waitForNetworkConditions(
-    host,
-    () => findBootNetworkProblems(host, down.length === 0),
-    () => report(trying),
-  );
-  const hint = "fix the cabling and run 'cctl retry' or reboot, or fix the document and run 'cctl apply'";
-  if (bootNetworkProblems.length === 0) {
-    return ok(
-      fail("cut-off", `the document's links cut this node off from the network and were rolled back: ${reason}`, {
-        hint,
-      }),
+  const { kind, reason } = first.value;
+  const waitForBootNetwork = () =>
+    waitForNetworkConditions(
+      host,
+      () => findBootNetworkProblems(host, kind === "cut-off"),
+      () => report(`${reason}; trying the boot-time network settings`),
     );
+  const bootNetworkProblems = await waitForBootNetwork();
+  const second = await tryLinks(ports, files);
+  if (!second.ok || second.value.kind === "up") return second;
+  // The links have come up only now, so their gateway has not been compared with that of the boot network.
+  if (kind === "down" && second.value.kind === "cut-off") return applyLinksOrRevert(ports, files);
+  if (bootNetworkProblems.length === 0) {
+    const rolledBack = await replaceLinkFiles(ports, []);
+    if (!rolledBack.ok) return rolledBack;
+    // The rollback can reset a port, and its returning carrier must not look like a reason for another try.
+    await waitForBootNetwork();
+    return ok({ ...second.value, isRolledBack: true });
   }
-  const reapplied = await replaceLinkFiles(ports, files);
-  if (!reapplied.ok) return reapplied;
-  const stillDown = await waitForLinks();
-  if (stillDown.length > 0)
-    return ok(fail("links", `the document's links failed to come up: ${stillDown.join("; ")}`, { hint }));
-  if (down.length === 0) warn(`${reason}; keeping these links because the boot-time network settings work no better`);
-  return ok(ok(undefined));
+  if (second.value.kind === "down") return second;
+  warn(`${second.value.reason}; keeping these links because the boot-time network settings work no better`);
+  return ok({ kind: "up" });
+}
+
+async function tryLinks(
+  ports: FirstBootNetworkDependencies,
+  files: readonly RenderedFile[],
+): Promise<Result<LinksVerdict, AppError>> {
+  const { host, report } = ports;
+  const wanted = files.map(({ content }) => parseDesiredLinkState(content));
+  const set = await replaceLinkFiles(ports, files);
+  if (!set.ok) return set;
+  const down = await waitForNetworkConditions(host, () => readUnmetLinkConditions(host, wanted), report);
+  if (down.length > 0) return ok({ kind: "down", reason: down.join("; "), isRolledBack: false });
+  const silent = await waitForNetworkConditions(host, () => findUnreachableGateways(host, wanted), report);
+  return ok(silent.length === 0 ? { kind: "up" } : { kind: "cut-off", reason: silent.join("; "), isRolledBack: false });
 }
 
 /**

@@ -14,7 +14,7 @@ import type { RestoreRecord } from "../../state/restored.ts";
 import type { K0sStep } from "../../k0s/model.ts";
 import type { MachineFacts } from "../machine/facts.ts";
 import type { NetworkConflictProbeResults } from "./probe-model.ts";
-import type { FirstBootNodeStep } from "./model.ts";
+import type { FirstBootNodeStep, RecordAppliedConfigStep } from "./model.ts";
 import type { InstalledMountUnit } from "../../render/mount-plan.ts";
 import type { RenderedNodeConfig } from "../../render/node-config.ts";
 import type { LuksVolumeProbeResults, StorageStep } from "../storage/entry-plan.ts";
@@ -27,8 +27,8 @@ import { renderK0sConfig } from "../../k0s/render.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { planWireguard } from "../../wireguard/plan.ts";
 import { isSameIpAddress } from "../../config/ip.ts";
-import { selectNodeAddresses } from "../machine/addresses.ts";
-import { getVirtualIp } from "../../k0s/addresses.ts";
+import { selectNodeAddresses, selectVrrpInterface } from "../machine/addresses.ts";
+import { getVirtualIp, withVrrpInterface } from "../../k0s/addresses.ts";
 import { type StaleConfigArtifacts, planStaleConfigCleanup } from "./earlier/plan.ts";
 import { lintAgainstInstalledSystem } from "../storage/installed-lint.ts";
 import { lintBootstrap } from "./lint.ts";
@@ -113,10 +113,12 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
     restored !== undefined && K0S_PATHS_REPLACED_BY_RESTORE.includes(`${K0S_DATA_DIR}/${name}`);
   const facts = { ...input.facts, oldK0s: input.facts.oldK0s.filter((name) => !isReplaced(name)) };
   const addresses = selectNodeAddresses(document, facts);
+  const vrrpInterface = selectVrrpInterface(document, facts);
   const handedOver = restored?.firstBoot?.handedOver?.stack ?? input.handedOver;
   const rendered = renderNodeConfig({
     document,
     addresses,
+    vrrpInterface,
     hostname: facts.hostname,
     machineId: facts.machineId,
     ...(handedOver === undefined ? {} : { handedOver }),
@@ -148,7 +150,10 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   const [direct, behindOverlay] = splitSecrets(input);
   const clusterChecks = [...joinSteps(input, rendered.hostname, addresses), ...existingClusterCheckSteps(input)];
   const needsOverlayForChecks = isClusterCheckedThroughOverlay(input);
-  const k0s = planK0sSteps(document, renderK0sConfig({ document, addresses }));
+  const k0s = planK0sSteps(
+    document,
+    renderK0sConfig({ document: withVrrpInterface(document, vrrpInterface), addresses }),
+  );
   const volumes = input.restoresVolumes === true && document.backup?.volumes ? [RESTORE_VOLUMES_STEP] : [];
   const stepsOf = (part: NodeConfigPart): readonly ProvisionStep[] => {
     const step = planConfigPartStep(part, rendered.files, rendered.hostname);
@@ -181,7 +186,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
     ...secretsStep("secrets", direct, ""),
     ...(needsOverlayForChecks ? [] : clusterChecks),
     ...NODE_CONFIG_PARTS.flatMap(stepsOf),
-    ...finalSteps(input, rendered, addresses),
+    ...finalSteps(input, rendered, { addresses, ...(vrrpInterface !== undefined && { vrrpInterface }) }),
   ];
   return { ...base, steps };
 }
@@ -314,7 +319,7 @@ const isIpUrl = (url: string): boolean => isIP(new URL(url).hostname.replace(/^\
 function finalSteps(
   input: BootstrapInput,
   rendered: RenderedNodeConfig,
-  addresses: RecordedNodeIps,
+  chosen: Pick<RecordAppliedConfigStep, "addresses" | "vrrpInterface">,
 ): readonly FirstBootNodeStep[] {
   return [
     {
@@ -324,7 +329,7 @@ function finalSteps(
       documentSha256: input.documentSha256,
       hostname: rendered.hostname,
       machineId: input.facts.machineId,
-      addresses,
+      ...chosen,
       k0sVersion: input.facts.k0sVersion ?? "",
       rendered: rendered.files.map((file) => file.path),
     },

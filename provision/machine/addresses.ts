@@ -6,15 +6,15 @@ import { listNodeAddressRanges } from "../../config/node-addresses.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { NetworkLink, LinkAddress, NetworkState } from "./facts.ts";
 import { chooseAddressesToRecord, getVirtualIp, isDualStack } from "../../k0s/addresses.ts";
-import { findDefaultRoute, isPhysicalNic, listGlobalAddresses, listUplinks } from "./facts.ts";
-import { getIpFamily, isInAnyRange, isSameIpAddress } from "../../config/ip.ts";
+import { findDefaultRoute, isBmcAddress, isPhysicalNic, listGlobalAddresses, listUplinks } from "./facts.ts";
+import { getIpFamily, ipRangesOverlap, isInAnyRange, isSameIpAddress } from "../../config/ip.ts";
+import { rankUplinks } from "./rank-links.ts";
 
 /**
  * Chooses the addresses to record for the node. An overlay's address or `node.addresses` has priority. With HA it is the
- * VRRP interface's own address, and with several NICs the default route's; otherwise k0s chooses. A dual-stack cluster
- * always uses the default route's address, plus the other family's address on the same link. With static addresses in
- * `links` it is also the default route's, or the first static address if there is no such route. The virtual IP is never
- * chosen, because it moves between nodes.
+ * VRRP interface's own address. Otherwise it is that of `findMainLink`, unless k0s can only choose the same one itself. A
+ * dual-stack cluster adds the other family's address on the same link. The virtual IP is never chosen, because it moves
+ * between nodes.
  */
 export function selectNodeAddresses(document: Document, facts: NetworkState): RecordedNodeIps {
   const vip = document.ha.virtualIP?.split("/")[0];
@@ -27,7 +27,7 @@ export function selectNodeAddresses(document: Document, facts: NetworkState): Re
 
 /** Returns the machine's address that `node.addresses` selects in an IP family. A static address wins over a lease. */
 export function findRequestedAddress(document: Document, facts: NetworkState, family: 4 | 6): string | undefined {
-  const own = listUplinks(document, facts)
+  const own = rankUplinks(document, facts)
     .flatMap((link) => listGlobalAddresses(link, family))
     .toSorted((a, b) => Number(a.isDynamic) - Number(b.isDynamic));
   return listNodeAddressRanges(document, family).flatMap((range) => {
@@ -56,7 +56,10 @@ export function deriveNodeAddresses(
   );
 }
 
-/** Returns the interface that VRRP runs on: the one in the document, or else the default route's (as k0s chooses). */
+/**
+ * Returns the interface that VRRP runs on: the one in the document, or else the one in the virtual IP's subnet. Without
+ * either it is the default route's, which k0s would choose.
+ */
 export function findVrrpLink(document: Document, facts: NetworkState): NetworkLink | undefined {
   const [link, ...others] = listVrrpLinkCandidates(document, facts);
   return others.length === 0 ? link : undefined;
@@ -66,12 +69,47 @@ export function findVrrpLink(document: Document, facts: NetworkState): NetworkLi
  * Lists the links that match the VRRP interface. Several match if it is given as a MAC address that a bridge, bond or
  * VLAN shares with its underlying link.
  */
-export function listVrrpLinkCandidates({ ha }: Document, { links, routes }: NetworkState): readonly NetworkLink[] {
-  const wanted = ha.interface ?? findDefaultRoute(routes)?.device;
-  if (wanted === undefined) return [];
-  return links.filter(({ name, mac }) =>
-    isMacAddress(wanted) ? mac.toLowerCase() === wanted.toLowerCase() : name === wanted,
+export function listVrrpLinkCandidates(document: Document, network: NetworkState): readonly NetworkLink[] {
+  const wanted =
+    document.ha.interface ??
+    rankUplinks(document, network).find((link) => isInVirtualIpSubnet(document, link))?.name ??
+    findDefaultRoute(network.routes)?.device;
+  return wanted === undefined ? [] : listLinksNamedBy(wanted, network);
+}
+
+const listLinksNamedBy = (nameOrMac: string, { links }: NetworkState): readonly NetworkLink[] =>
+  links.filter(({ name, mac }) =>
+    isMacAddress(nameOrMac) ? mac.toLowerCase() === nameOrMac.toLowerCase() : name === nameOrMac,
   );
+
+/** Returns the interface on which the k0s of a node in service runs VRRP. */
+export function findVrrpLinkInUse(
+  { ha }: Document,
+  recorded: string | undefined,
+  network: NetworkState,
+): NetworkLink | undefined {
+  const id = ha.interface ?? recorded ?? findDefaultRoute(network.routes)?.device;
+  return id === undefined ? undefined : listLinksNamedBy(id, network)[0];
+}
+
+/** Returns true if the link has an address whose subnet contains the virtual IP. */
+export function isInVirtualIpSubnet({ ha }: Document, link: NetworkLink): boolean {
+  const vip = getVirtualIp(ha);
+  return listGlobalAddresses(link).some(
+    (own) => vip !== undefined && ipRangesOverlap(`${own.address}/${own.prefix}`, vip),
+  );
+}
+
+/**
+ * Chooses the VRRP interface to record if the document names none. A physical interface is recorded by its MAC address,
+ * because its name can change with the machine's other hardware.
+ */
+export function selectVrrpInterface(document: Document, network: NetworkState): string | undefined {
+  const link = document.ha.enabled && document.ha.interface === undefined ? findVrrpLink(document, network) : undefined;
+  if (link === undefined) return undefined;
+  // k0s takes the first interface that has the MAC address.
+  const isIdentified = isPhysicalNic(link) && isMacAddress(link.mac) && listLinksNamedBy(link.mac, network)[0] === link;
+  return isIdentified ? link.mac : link.name;
 }
 
 function vrrpAddress(document: Document, facts: NetworkState, vip: string | undefined): string | undefined {
@@ -93,21 +131,34 @@ export function findDefaultRouteAddress({ links, routes }: NetworkState): string
   )?.address;
 }
 
+/** Returns the link that gives a node its address if neither `node.addresses` nor a virtual IP decides. */
+export function findMainLink(document: Document, network: NetworkState): NetworkLink | undefined {
+  const ranked = rankUplinks(document, network);
+  const findWith = (family?: 4 | 6) => ranked.find((link) => listGlobalAddresses(link, family).length > 0);
+  return findWith(getIpFamily(document.network.podCIDR)) ?? findWith();
+}
+
 function multiHomedAddress(document: Document, facts: NetworkState, vip: string | undefined): string | undefined {
-  const nics = listUplinks(document, facts).filter((link) => listGlobalAddresses(link).length > 0);
-  const fixed = (document.links ?? [])
-    .flatMap(({ optional, addresses }) => (optional ? [] : addresses.map((cidr) => cidr.split("/")[0] ?? cidr)))
-    .find((address) =>
-      nics.some((link) => listGlobalAddresses(link).some((own) => isSameIpAddress(own.address, address))),
-    );
-  // k0s takes the first interface with an IPv4 address, and a tunnel may be created before a bond or VLAN.
+  const link = findMainLink(document, facts);
+  if (link === undefined) return undefined;
+  const uplinks = listUplinks(document, facts);
+  const nics = uplinks.filter((each) => listGlobalAddresses(each).length > 0);
+  const fixed = (document.links ?? []).flatMap(({ optional, addresses }) => (optional ? [] : addresses));
+  const isFixed = ({ address }: LinkAddress): boolean =>
+    fixed.some((cidr) => isSameIpAddress(cidr.split("/")[0] ?? cidr, address));
+  // k0s takes the first interface with an IPv4 address. That may be a BMC's, or a tunnel that was created before a bond
+  // or VLAN.
   const mayChooseTunnel =
     document.wireguard.length > 0 &&
-    nics.some((link) => !isPhysicalNic(link) && listGlobalAddresses(link, 4).length > 0);
-  if (fixed === undefined && nics.length < (isDualStack(document) || mayChooseTunnel ? 1 : 2)) return undefined;
-  const route = findDefaultRoute(facts.routes);
-  const link = nics.find((candidate) => candidate.name === route?.device);
-  return link === undefined ? fixed : pickStableAddress(listGlobalAddresses(link, route?.family), vip)?.address;
+    nics.some((each) => !isPhysicalNic(each) && listGlobalAddresses(each, 4).length > 0);
+  const mayChooseBmc = uplinks.some((each) =>
+    each.addresses.some((own) => own.family === 4 && isBmcAddress(each, own)),
+  );
+  const hasFixed = nics.some((each) => listGlobalAddresses(each).some(isFixed));
+  if (nics.length < 2 && !hasFixed && !isDualStack(document) && !mayChooseTunnel && !mayChooseBmc) return undefined;
+  const inFamily = listGlobalAddresses(link, getIpFamily(document.network.podCIDR));
+  const own = inFamily.length > 0 ? inFamily : listGlobalAddresses(link);
+  return pickStableAddress([...own.filter(isFixed), ...own], vip)?.address;
 }
 
 /** Returns the recorded addresses, including overlay addresses, that are no longer on any interface. */

@@ -57,6 +57,8 @@ export interface NetworkRoute {
 export interface NetworkState {
   readonly links: readonly NetworkLink[];
   readonly routes: readonly NetworkRoute[];
+  /** The name of the link that the cluster file names, or that a confirmed plan showed. */
+  readonly preferredLink?: string;
 }
 
 export interface MachineFacts extends NetworkState {

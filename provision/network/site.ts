@@ -1,6 +1,6 @@
-/** Pure descriptions of what a machine still lacks to be on the site's network. */
+/** Pure functions that find a machine's links to the site's network, and describe what they still lack. */
 import type { Document } from "../../config/document.ts";
-import { getIpFamily } from "../../config/ip.ts";
+import { getIpFamily, isSameIpAddress } from "../../config/ip.ts";
 import { overlayNodeAddress } from "../../k0s/addresses.ts";
 import { listLinkMembers } from "../../render/network.ts";
 import { isBmcAddress, listGlobalAddresses, listUplinks } from "../machine/facts.ts";
@@ -41,4 +41,26 @@ export function describeMissingSiteAddress(document: Document, network: NetworkS
   const links = listSiteLinks(document, network);
   if (links.some((link) => listGlobalAddresses(link, findRequiredFamily(document)).length > 0)) return undefined;
   return `waiting for ${links.length === 0 ? "a network interface" : describeAwaitedOnLinks(links, "or")}`;
+}
+
+/** Finds the link that the first matching hint names. A hint is an interface's name, MAC address or IP address. */
+export function findLinkByHints(links: readonly NetworkLink[], hints: readonly string[]): NetworkLink | undefined {
+  return hints.flatMap((hint) =>
+    links.filter(
+      (link) => linkMatchesId(link, hint) || link.addresses.some(({ address }) => isSameIpAddress(address, hint)),
+    ),
+  )[0];
+}
+
+/** Marks the site link that the hints name as the one to prefer for the node's address. */
+export function withPreferredLink<N extends NetworkState>(
+  document: Document,
+  network: N,
+  hints: readonly (string | undefined)[],
+): N {
+  const link = findLinkByHints(
+    listSiteLinks(document, network),
+    hints.filter((hint) => hint !== undefined),
+  );
+  return link === undefined ? network : { ...network, preferredLink: link.name };
 }

@@ -43,7 +43,9 @@ import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts
 import { selectNodeAddresses } from "../../provision/machine/addresses.ts";
 import { findStaleConfigArtifacts } from "../../provision/first-boot/earlier/remove.ts";
 import { type StaleConfigArtifacts, listStaleConfigCandidates } from "../../provision/first-boot/earlier/plan.ts";
-import type { MachineFacts } from "../../provision/machine/facts.ts";
+import { withPreferredLink } from "../../provision/network/site.ts";
+import { readConfirmedLink } from "./node-link.ts";
+import type { MachineFacts, NetworkState } from "../../provision/machine/facts.ts";
 import { storedJoinTokenMatchesSource, JOIN_TOKEN_FROM_FIELD, recordJoinTokenSource } from "./join-token.ts";
 import {
   describeHoldAfterReset,
@@ -250,16 +252,29 @@ export async function inspectAndPlanBootstrap(
     readonly skipsNetworkProbes?: boolean;
     readonly restored?: RestoreRecord;
     readonly waitForRemote?: RemoteWait;
+    readonly linkHints?: readonly string[];
   } = {},
 ): Promise<
   Result<
-    { readonly plan: BootstrapPlan; readonly k0sVersion: string; readonly isEndpointUnresolved: boolean },
+    {
+      readonly plan: BootstrapPlan;
+      readonly k0sVersion: string;
+      readonly isEndpointUnresolved: boolean;
+      readonly network: NetworkState;
+    },
     AppError
   >
 > {
   const { host, state, paths } = services;
-  const facts = await readMachineFacts(host);
-  if (!facts.ok) return facts;
+  const read = await readMachineFacts(host);
+  if (!read.ok) return read;
+  // A node in service that is restored in place stays on the link of its address.
+  const hints = options.linkHints ?? [readConfirmedLink(state, documentSha256), state.baseline.get()?.addresses.nodeIp];
+  const facts = withPreferredLink(document, read.value, hints);
+  const predicted =
+    options.isDry === true
+      ? withPreferredLink(document, { ...read.value, ...predictNetworkState(document, read.value) }, hints)
+      : facts;
   const inventory = await services.readInventory();
   if (!inventory.ok) return inventory;
   const lossSinceMs = readNodeWideWipeConsentTimeMs(state);
@@ -280,18 +295,18 @@ export async function inspectAndPlanBootstrap(
   const probes: NetworkConflictProbeResults =
     options.skipsNetworkProbes === true
       ? { responding: [] }
-      : await probeNetwork(host, document, facts.value, document.join === undefined && !hasRecord);
+      : await probeNetwork(host, document, facts, document.join === undefined && !hasRecord);
   const plan = planBootstrap({
     document,
     documentSha256,
-    facts: options.isDry === true ? { ...facts.value, ...predictNetworkState(document, facts.value) } : facts.value,
+    facts: predicted,
     probes,
     ...records,
     replaced: state.replacements.done(),
     ...(volumes === undefined ? {} : { volumes: volumes.value }),
     hidden: hidden.value,
     written: written.value,
-    earlier: await findEarlierDocumentLeftovers(services, document, facts.value),
+    earlier: await findEarlierDocumentLeftovers(services, document, facts),
     secrets: listSecretsWithSource(secrets),
     hasK0sRecord: hasRecord,
     restoresVolumes: readVolumeRestoreRecord(state.meta) !== undefined,
@@ -303,7 +318,8 @@ export async function inspectAndPlanBootstrap(
   });
   return ok({
     plan,
-    k0sVersion: facts.value.k0sVersion ?? "",
+    k0sVersion: facts.k0sVersion ?? "",
+    network: predicted,
     isEndpointUnresolved: probes.endpointAddresses?.length === 0,
   });
 }
@@ -397,14 +413,14 @@ function createNodePorts(
           return fail("document-gone", "the document was not found in the node's document history");
         const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
         const atMs = host.clock.nowMs();
-        const { hostname, machineId, addresses } = step;
+        const { hostname, machineId, addresses, vrrpInterface } = step;
         const isHandedOver = state.handover.done() !== undefined;
         const baselineFields = { document, stored, secrets, k0sVersion, rendered, atMs, fingerprintKey, isHandedOver };
         // From now on the node reports if it disappears from the cluster. A node that has not registered yet does not
         // count as missing.
         state.meta.set("node-seen", "no");
         startLabelHistory(state);
-        state.baseline.set(buildConfigBaseline({ hostname, machineId, addresses, ...baselineFields }));
+        state.baseline.set(buildConfigBaseline({ hostname, machineId, addresses, vrrpInterface, ...baselineFields }));
         return ok(undefined);
       },
     },

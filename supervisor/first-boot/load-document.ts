@@ -20,9 +20,10 @@ import {
 } from "../../provision/first-boot/certificate-dates.ts";
 import { resolveSecrets } from "../../provision/first-boot/read-inputs.ts";
 import { isClockSynced } from "../../provision/machine/read-clock.ts";
-import { type FirstBootNetworkDependencies, applyFirstBootNetwork } from "../../provision/first-boot/network.ts";
+import { type FirstBootNetworkDependencies, createFirstBootNetworkSetup } from "../../provision/first-boot/network.ts";
 import { hasNetworkSettings } from "../../render/network.ts";
 import { importSeedSecrets } from "../../provision/machine/store-secrets.ts";
+import { createNetworkWait } from "./node-link.ts";
 import { createBootstrapRemoteWait } from "./remote-wait.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 
@@ -132,34 +133,45 @@ export async function waitUntilProvisioningAllowed(
   let current = first;
   let lastText = await readConfigText(services);
   let hasWaited = false;
-  let networkAppliedFor: ValidatedBootstrapDocument | undefined;
+  let network = prepareNetwork(services, current);
   for (;;) {
-    const networkApplied =
-      networkAppliedFor === current
-        ? ok(undefined)
-        : await applyFirstBootNetwork(bootstrapNetworkDependencies(services), current.document);
-    if (!networkApplied.ok) return networkApplied;
-    networkAppliedFor = current;
+    const links = await network.setUp();
+    if (!links.ok) return links;
     const claimed = await claimByDocument(services, current.document);
     if (!claimed.ok) return claimed;
     // The dates are checked after the network is up, because only the document's network may reach an NTP server.
     const dates = await findDateBlocker(services, current);
     if (!dates.ok) return dates;
     const blocker =
-      dates.value ?? findProvisioningBlocker(services, current) ?? (await findTimeSyncBlocker(services, current));
-    if (blocker === undefined) return hasWaited ? reloadDocument(services, current) : ok(current);
+      links.value ??
+      (dates.value === undefined ? findProvisioningBlocker(services, current) : undefined) ??
+      (await network.findBlocker()) ??
+      dates.value ??
+      (await findTimeSyncBlocker(services, current));
+    if (blocker === undefined && !hasWaited) return ok(current);
     hasWaited = true;
-    reporter.emit({ state: "waiting", message: blocker });
-    await host.clock.sleep(pollMs, signal);
-    if (signal?.aborted === true) return fail("stopped", "stopped while waiting for a claim or a document");
-    const currentText = await readConfigText(services);
-    if (currentText === lastText) continue;
-    lastText = currentText;
+    if (blocker !== undefined) {
+      reporter.emit({ state: "waiting", message: blocker });
+      await host.clock.sleep(pollMs, signal);
+      if (signal?.aborted === true) return fail("stopped", "stopped while waiting for a claim or a document");
+      const currentText = await readConfigText(services);
+      if (currentText === lastText) continue;
+      lastText = currentText;
+    }
     const next = await reloadDocument(services, current);
     if (!next.ok) return next;
+    // An unchanged document has already passed the checks. A different one may have to wait for its own reasons.
+    const isUnchanged = next.value.found.sha256 === current.found.sha256;
+    if (isUnchanged && blocker === undefined) return next;
     current = next.value;
+    if (!isUnchanged) network = prepareNetwork(services, current);
   }
 }
+
+const prepareNetwork = (services: BootstrapServices, { document, found }: ValidatedBootstrapDocument) => ({
+  setUp: createFirstBootNetworkSetup(bootstrapNetworkDependencies(services), document),
+  findBlocker: createNetworkWait(services, document, found.sha256),
+});
 
 /** Reads the document again, because the claim may have come with a new one. */
 async function reloadDocument(
@@ -168,14 +180,9 @@ async function reloadDocument(
 ): Promise<Result<ValidatedBootstrapDocument, AppError>> {
   const reloaded = await findAndValidateDocument(services);
   if (!reloaded.ok) return reloaded;
-  if (reloaded.value.document === undefined)
-    return fail("document-gone", `the document from ${current.found.origin} is no longer available`);
-  // An unchanged document has already passed the checks. A different one may have to wait for its own reasons.
-  if (reloaded.value.found.sha256 === current.found.sha256) return ok(reloaded.value);
-  const isNetworkSet = [current, reloaded.value].some(({ document }) => hasNetworkSettings(document));
-  const canProceed =
-    findProvisioningBlocker(services, reloaded.value) === undefined && !isNetworkSet && !reloaded.value.awaitsTime;
-  return canProceed ? ok(reloaded.value) : waitUntilProvisioningAllowed(services, reloaded.value);
+  return reloaded.value.document === undefined
+    ? fail("document-gone", `the document from ${current.found.origin} is no longer available`)
+    : ok(reloaded.value);
 }
 
 /**

@@ -3,7 +3,10 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import { RESOLVED_CONFIG_FILE, renderNetworkdFiles } from "../../render/network.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
-import { fakeNetwork } from "../../test/support/fake-network.ts";
+import { FAKE_INTERFACE_MACS, fakeNetwork } from "../../test/support/fake-network.ts";
+import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
+import { linksYamlForAddress } from "../../test/support/moving-node.ts";
+import { withTimeline } from "../../test/support/timeline.ts";
 import {
   firstBootPaths,
   powerOnFirstBootMachine,
@@ -73,23 +76,104 @@ test("only warns about an unresponsive gateway if there is no DHCP lease to roll
 });
 
 test.each([
-  ["192.0.2.50/24", "were rolled back: bond0 has no carrier", 0],
-  [undefined, "failed to come up: bond0 has no carrier", 4],
-])("fails on a link without carrier when booted with lease %p", async (lease, expectedError, keptFiles) => {
-  const { of: node, network, outcome } = createSite(bonded("192.0.2.1"));
-  Object.assign(network, { lease, unplugged: ["bond0"] });
-  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-  expect(readFakeBootstrapStatus(node)?.error?.[0]).toContain(expectedError);
-  expect(outcome()).toMatchObject({ recorded: undefined, keptFiles });
+  ["192.0.2.50/24", "; using the boot-time network settings until the next try", ROLLED_BACK.keptFiles],
+  [undefined, "", IN_SERVICE.keptFiles],
+])(
+  "waits for a link without carrier when booted with lease %p, and then enters service",
+  async (lease, suffix, keptFiles) => {
+    const { network, outcome, whenWaiting } = createSite(bonded("192.0.2.1"));
+    Object.assign(network, { lease, unplugged: ["bond0"] });
+    const seen: unknown[] = [];
+    const bootServices = whenWaiting((message) => {
+      if (network.unplugged.length > 0) seen.push([message, outcome().keptFiles]);
+      network.unplugged = [];
+    });
+    expect(await runBootstrap(bootServices)).toBe(0);
+    expect(seen).toEqual([[`waiting for the document's links: bond0 has no carrier${suffix}`, keptFiles]]);
+    expect(outcome()).toEqual(IN_SERVICE);
+  },
+);
+
+test.each([
+  ["carrier", { unplugged: ["eno1"] }],
+  ["router", { routers: [] }],
+])("does not blame the links for a %s that arrives while the boot network is tried", async (_, before) => {
+  const { of: node, network, outcome } = createSite(`role: single\n${linksYamlForAddress("192.0.2.10")}`);
+  Object.assign(network, before);
+  const host = withTimeline(node.host, [
+    [125, () => Object.assign(network, { unplugged: [], routers: ["192.0.2.1"] })],
+  ]);
+  expect(await runBootstrap(createFakeBootstrapServices({ ...node, host }))).toBe(0);
+  expect(outcome().recorded).toBe("192.0.2.10");
 });
 
-test("refuses a missing network interface and lists the existing ones", async () => {
-  const { of: node, outcome } = createSite("role: single\nlinks: [{match: eth0, dhcp4: true}]\n");
-  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-  expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toMatch(
-    /network interface 'eth0' was not found[^]*available interfaces: eno1 \(52:54/,
-  );
+test("rolls back a wrong gateway also if the carrier is late", async () => {
+  const { of: node, network, outcome } = createSite(bonded("192.0.2.99"));
+  network.unplugged = ["bond0", "eno1"];
+  const host = withTimeline(node.host, [[200, () => (network.unplugged = [])]]);
+  expect(await runBootstrap(createFakeBootstrapServices({ ...node, host }))).toBe(1);
   expect(outcome()).toEqual(ROLLED_BACK);
+});
+
+const HA = (vip: string, more = ""): string =>
+  `role: controller\ncluster: {endpoint: ${vip}}\nha: {enabled: true, virtualIP: ${vip}/24, authPass: secret12${more}}\n`;
+
+test.each([
+  [
+    "role: single\nlinks: [{match: eth0, dhcp4: true}]\n",
+    "waiting for the document's links: network interface 'eth0' was not found on this machine; available interfaces: eno1 (52:54:00:00:00:01), eno2 (52:54:00:00:00:02)",
+  ],
+  [
+    "role: single\nnode: {addresses: [203.0.113.0/24]}\n",
+    "waiting for an address in 203.0.113.0/24 (node.addresses); eno1 has 192.0.2.50/24, eno2 has no address",
+  ],
+  [
+    HA("203.0.113.9"),
+    "waiting for an address in the subnet of the virtual IP 203.0.113.9/24; eno1 has 192.0.2.50/24, eno2 has no address",
+  ],
+  [
+    HA("192.0.2.9", ", interface: eth7"),
+    "waiting for network interface eth7 (ha.interface); eno1 has 192.0.2.50/24, eno2 has no address",
+  ],
+])("waits without a limit for what %p requires, and takes a corrected document", async (document, expected) => {
+  const { of: node, outcome, whenWaiting } = createSite(document);
+  const messages: string[] = [];
+  const bootServices = whenWaiting((message) => {
+    if (messages.push(message) === 700) node.host.put(firstBootPaths.config, "role: single\n");
+  });
+  expect(await runBootstrap(bootServices)).toBe(0);
+  expect(new Set(messages.slice(0, 700))).toEqual(new Set([expected]));
+  expect(outcome()).toEqual(ROLLED_BACK);
+});
+
+test.each([
+  ["a port without a cable", { unplugged: ["eno2"] }, "waiting up to 45 s for a carrier on eno2"],
+  ["a port without DHCP", {}, "waiting up to 90 s for a DHCP lease on eno2"],
+  ["no gateway", { secondLease: "198.51.100.7/24", hasNoGateway: true }, "waiting up to 90 s for a default route"],
+])("enters service after a stated deadline at a site with %s", async (_, site, expected) => {
+  const { network, whenWaiting } = createSite("role: single\n");
+  Object.assign(network, site);
+  const messages = new Set<string>();
+  expect(await runBootstrap(whenWaiting((message) => messages.add(message)))).toBe(0);
+  expect([...messages]).toEqual([expected]);
+});
+
+test("records the site's address on a machine with a BMC, so that k0s cannot choose the BMC's", async () => {
+  const { of: node, network, outcome } = createSite("role: single\n");
+  network.bmcLease = "169.254.1.2/16";
+  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
+  expect(outcome().recorded).toBe("192.0.2.50");
+});
+
+test("gives k0s the interface in the virtual IP's subnet, whichever has the default route", async () => {
+  const { of: node, network, outcome } = createSite(HA("192.0.2.9"));
+  network.secondLease = "198.51.100.7/24";
+  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
+  expect([outcome().recorded, node.state.baseline.get()?.vrrpInterface]).toEqual([
+    "192.0.2.50",
+    FAKE_INTERFACE_MACS.eno1,
+  ]);
+  expect(node.host.text(K0S_CONFIG_PATH)).toContain(`interface: "${FAKE_INTERFACE_MACS.eno1}"`);
 });
 
 test("keeps the links up while waiting to be claimed, and removes them for a document without links", async () => {
@@ -101,6 +185,7 @@ test("keeps the links up while waiting to be claimed, and removes them for a doc
   } = createSite(`${bonded("192.0.2.1")}api: {enabled: true}\ndns: {search: [a.example]}`);
   const seen: unknown[] = [];
   const bootServices = whenWaiting((message) => {
+    if (message.startsWith("waiting up to")) return;
     seen.push([message, network.addressesOf("bond0")]);
     node.host.put(firstBootPaths.config, "role: single\n");
   });
@@ -129,7 +214,8 @@ test.each([
 });
 
 test("with time.wait, waits until an NTP server has responded", async () => {
-  const { of: node, whenWaiting } = createSite("role: single\ntime: {servers: [192.0.2.1], wait: true}\n");
+  const { of: node, network, whenWaiting } = createSite("role: single\ntime: {servers: [192.0.2.1], wait: true}\n");
+  network.secondLease = "198.51.100.7/24";
   node.host.drop(SYNCED);
   let waits = 0;
   const bootServices = whenWaiting((message) => {

@@ -250,6 +250,7 @@ describe("a dry run on an installed node that has no document yet", () => {
       isLive: false,
       willInstall: false,
       disks: [],
+      network: { interface: "eth0", address: "192.168.1.10" },
       problems: [],
       warnings: [],
     });

@@ -21,6 +21,9 @@ import {
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { inspectAndPlanBootstrap } from "./bootstrap.ts";
 import { inspectAndPlanInstall } from "./install.ts";
+import { describeNodeLink } from "./node-link.ts";
+import { listPendingLinks } from "../../provision/first-boot/network-wait.ts";
+import type { NetworkState } from "../../provision/machine/facts.ts";
 import { createInstallPreflight } from "./installer.ts";
 
 type PreviewServices = Pick<BootstrapServices, "host" | "state" | "paths" | "version" | "boot" | "readInventory">;
@@ -29,6 +32,8 @@ type SecretsByName = Readonly<Record<string, string>>;
 interface PreviewOptions {
   /** Saves several seconds for a caller that needs only the disks. */
   readonly skipsNetworkProbes?: boolean;
+  /** The IP and MAC addresses by which the cluster file knows the machine. They select the node's interface. */
+  readonly linkHints?: readonly string[];
 }
 
 /** `secrets` are those that come with the document. The plan treats them as stored. */
@@ -38,7 +43,7 @@ export type FirstBootPlanner = (
   options?: PreviewOptions,
 ) => Promise<Omit<FirstBootPlan, "disks"> & Pick<Preview, "disks">>;
 
-interface Preview extends Pick<FirstBootPlan, "availableDisks" | "installHint"> {
+interface Preview extends Pick<FirstBootPlan, "availableDisks" | "installHint" | "network"> {
   readonly disks: readonly PlannedDisk[];
   readonly findings: readonly Finding[];
 }
@@ -101,7 +106,11 @@ async function previewInstall(
   const disks = [...install.value.disks, ...bootstrap.value.disks];
   // The installer's finding about a field is the cause, and the first boot's finding about it would only be the effect.
   const later = bootstrap.value.findings.filter(({ path }) => !findings.some((earlier) => earlier.path === path));
-  return ok({ disks, findings: [...findings, ...lintOtherInstallations(inventory.value, disks), ...later] });
+  return ok({
+    ...bootstrap.value,
+    disks,
+    findings: [...findings, ...lintOtherInstallations(inventory.value, disks), ...later],
+  });
 }
 
 async function previewBootstrap(
@@ -116,12 +125,14 @@ async function previewBootstrap(
   const secrets = await Promise.all(fields.map((field) => withLocalValue(services, field, given)));
   const planned = await inspectAndPlanBootstrap(services, document, "", secrets, { ...options, isDry: true });
   if (!planned.ok) return planned;
-  const { plan, isEndpointUnresolved } = planned.value;
+  const { plan, isEndpointUnresolved, network } = planned.value;
+  const link = describeNodeLink(document, network);
   const findings = isEndpointUnresolved ? plan.findings.map(allowForLateDns) : plan.findings;
   const invalidSecrets = fields.flatMap((field) => lintGivenSecret(services, document, field, given));
   return ok({
     disks: listDataDisks(document, plan),
-    findings: [...findings.map((finding) => allowForUnknownLease(document, finding)), ...invalidSecrets],
+    ...(link && { network: link }),
+    findings: [...findings.map((finding) => allowForUnknownLease(document, network, finding)), ...invalidSecrets],
   });
 }
 
@@ -168,9 +179,16 @@ const allowForLateDns = (finding: Finding): Finding =>
     ? { ...finding, severity: "warning", hint: "the first boot waits until the name resolves" }
     : finding;
 
-/** A new bond or VLAN gets its DHCP lease only at the first boot, so its subnet and its route cannot be checked yet. */
-function allowForUnknownLease({ links = [] }: Document, finding: Finding): Finding {
-  const isLeaseUnknown = links.some(({ match, dhcp4, dhcp6 }) => match === undefined && (dhcp4 || dhcp6));
+/**
+ * A new bond or VLAN gets its DHCP lease only at the first boot, and a slow port may not have one yet, so their subnets
+ * cannot be checked.
+ */
+function allowForUnknownLease(document: Document, network: NetworkState, finding: Finding): Finding {
+  const { links = [], ha } = document;
+  const isMisnamed = finding.code === "no-link" && ha.interface !== undefined;
+  const isLeaseUnknown =
+    links.some(({ match, dhcp4, dhcp6 }) => match === undefined && (dhcp4 || dhcp6)) ||
+    (listPendingLinks(document, network).length > 0 && !isMisnamed);
   if (!isLeaseUnknown || !["vip-off-subnet", "no-link", "no-node-address"].includes(finding.code)) return finding;
   return {
     ...finding,

@@ -5,6 +5,7 @@ import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
 import { storeSecrets } from "../../provision/machine/store-secrets.ts";
 import type { Requester } from "../../api/records.ts";
 import { recordConfirmedDisks } from "../first-boot/confirmed-disks.ts";
+import { recordConfirmedLink } from "../first-boot/node-link.ts";
 import { type WipeOwnConsent, recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import { STALE_PLAN_RESPONSE, inspectSelectedDisks } from "./plan-confirmation.ts";
 import { problem, type ErrorResponse, formatErrorForResponse } from "./problem.ts";
@@ -27,6 +28,8 @@ interface FirstBootDocument {
   readonly secrets?: Readonly<Record<string, string>>;
   /** Returns false if the sender confirmed something other than the disks that the document selects now. */
   readonly isConfirmed?: (disks: readonly PlannedDisk[]) => boolean;
+  /** The network interface that the sender's plan showed. */
+  readonly confirmedLink?: string | undefined;
   readonly wipeOwnConsent?: WipeOwnConsent | undefined;
 }
 
@@ -54,8 +57,9 @@ export async function acceptFirstBootDocument(
   const lateRefusal = await refuseIfProvisioned(services, hasSecrets);
   if (lateRefusal !== undefined) return err(lateRefusal);
   if (sent.isConfirmed?.(disks) === false) return err(STALE_PLAN_RESPONSE);
-  // Both records come before the document, so that whoever reads the document also finds them.
+  // The records come before the document, so that whoever reads the document also finds them.
   recordConfirmedDisks(services.state, sent.text, disks);
+  recordConfirmedLink(services.state, sent.text, sent.confirmedLink);
   if (sent.wipeOwnConsent !== undefined) recordWipeOwnConsent(services.state, sent.wipeOwnConsent);
   const failure = await saveAndStart(services, sent);
   return failure === undefined ? ok(disks) : err(failure);

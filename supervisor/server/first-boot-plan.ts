@@ -25,6 +25,7 @@ export async function previewFirstBoot(
   text: string,
   document: Document,
   secrets: Readonly<Record<string, string>>,
+  linkHints: readonly string[],
 ): Promise<WithFirstBootPlan> {
   const { planFirstBoot, install, state } = services;
   if (planFirstBoot === undefined) return {};
@@ -34,12 +35,13 @@ export async function previewFirstBoot(
   // also reports "running" while it only looks for a document, but it has no operation then.
   const hasStarted = state.operations.running() !== undefined || (await services.bootstrap.state()) === "done";
   if (!hasStarted || !(await isProvisioning(services))) {
-    const plan = await planFirstBoot(document, secrets);
-    return { firstBoot: { ...plan, confirmation: computePlanConfirmation(etag, text, plan.disks) } };
+    const plan = await planFirstBoot(document, secrets, { linkHints });
+    const link = plan.network?.mac ?? plan.network?.interface;
+    return { firstBoot: { ...plan, confirmation: computePlanConfirmation(etag, text, plan.disks, link) } };
   }
   const isLive = install !== undefined;
   const willInstall = isLive && document.install !== undefined;
-  const confirmation = computePlanConfirmation(etag, text, []);
+  const confirmation = computePlanConfirmation(etag, text, [], undefined);
   return {
     firstBoot: { isLive, willInstall, disks: [], problems: [], warnings: [], isProvisioning: true, confirmation },
   };

@@ -12,15 +12,23 @@ export const STALE_PLAN_RESPONSE = problem(
   { reason: "changed-in-between" },
 );
 
-/** Identifies what a plan assumes: the node's current document, the new one, and each disk with its contents and fate. */
+/**
+ * Identifies what a plan assumes: the node's current document, the new one, and each disk with its contents and fate. It
+ * also carries the network interface that the plan chose, so that a port that comes up later cannot change that choice.
+ */
 export function computePlanConfirmation(
   currentEtag: string | undefined,
   text: string,
   disks: readonly PlannedDisk[],
+  link: string | undefined,
 ): string {
   const assumed = disks.map(({ field, effect, snapshot }) => [field, effect, digestDiskSnapshot(snapshot)]);
-  return sha256Of(JSON.stringify([currentEtag, text, assumed])).slice(0, 32);
+  const digest = sha256Of(JSON.stringify([currentEtag, text, assumed, link])).slice(0, 32);
+  return link === undefined ? digest : `${digest}/${link}`;
 }
+
+export const findLinkInConfirmation = (confirmation: string | undefined): string | undefined =>
+  confirmation?.split("/")[1];
 
 /**
  * Returns the disks that the document selects now. The list is empty if the machine cannot be inspected, and a document

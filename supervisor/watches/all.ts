@@ -40,6 +40,7 @@ import { createRestoreFenceWatcher } from "../restore/fence-watch.ts";
 import { createUpgradeLockGrantWatcher } from "../upgrade/auto/grant-watch.ts";
 import { createSpaceWatcher } from "../space/watch.ts";
 import { createUpsWatcher } from "./ups-watch.ts";
+import { createVipInterfaceWatcher } from "./vip-interface-watch.ts";
 import { createVipWatcher } from "./vip-watch.ts";
 import { type Watcher, recordWatcherEvents } from "../node/watch-loop.ts";
 
@@ -92,6 +93,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     space,
     overlays: createOverlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),
     vip: createVipWatcher({ ...ports("vip.json"), document: inServiceDocument }),
+    vipInterface: createVipInterfaceWatcher({ ...daemon, document: inServiceDocument }),
     ups: createUpsWatcher({ ...ports("ups.json"), ups: () => inServiceDocument()?.ups }),
     addresses: createAddressWatcher({
       ...ports("addresses.json"),

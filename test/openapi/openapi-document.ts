@@ -83,6 +83,8 @@ const HEADERS = {
 const PARAMETERS = {
   "If-Match": "ETags or `*`: proceed only if the node's document matches one of them",
   "If-None-Match": "ETags or `*`: if one matches, a GET returns 304 and any other method 412",
+  "Corium-Interface":
+    "in a dry run before the first boot: IP or MAC addresses, separated by commas; the plan prefers the first interface that has one",
   "Corium-Time": "the client's time in ISO 8601, which the node uses if its own clock is wrong",
 };
 
@@ -190,6 +192,7 @@ function buildParameters({ id, method, path, query = [], hasEtag }: DocumentedRo
     })),
     ...(hasEtag === true ? conditions : []).map((name) => ref("parameters", name)),
     ...(id === "enroll" ? [ref("parameters", "Corium-Time")] : []),
+    ...(id === "applyConfig" ? [ref("parameters", "Corium-Interface")] : []),
   ];
 }
 

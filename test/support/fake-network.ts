@@ -9,6 +9,12 @@ export const FAKE_INTERFACE_MACS = { eno1: "52:54:00:00:00:01", eno2: "52:54:00:
 export interface FakeNetwork {
   /** The DHCP lease of eno1 unless a file turns DHCP off for it. The gateway is 192.0.2.1. */
   lease: string | undefined;
+  /** The lease of eno2, whose gateway is the first address of its /24. Its default route is listed before that of eno1. */
+  secondLease?: string | undefined;
+  /** Set if the leases come without a gateway. */
+  hasNoGateway?: boolean;
+  /** The lease of usb0, which exists only with it. */
+  bmcLease?: string | undefined;
   /** Addresses that answer ARP. */
   routers: readonly string[];
   unplugged: readonly string[];
@@ -25,8 +31,12 @@ const valuesOf = (text: string, key: string): string[] =>
 
 export function fakeNetwork(host: FakeHost): FakeNetwork {
   const loaded = new Map<string, string>();
+  const leaseOf = (name: string): string | undefined =>
+    ({ eno1: network.lease, eno2: network.secondLease, usb0: network.bmcLease })[name];
   const isLeased = (name: string): boolean =>
-    name === "eno1" && network.lease !== undefined && /^DHCP=(?:yes|ipv4)/m.test(loaded.get(name) ?? "DHCP=yes");
+    leaseOf(name) !== undefined &&
+    !network.unplugged.includes(name) &&
+    /^DHCP=(?:yes|ipv4)/m.test(loaded.get(name) ?? "DHCP=yes");
   const reload = (): void => {
     loaded.clear();
     for (const path of host.paths("/etc/systemd/network")) {
@@ -47,7 +57,7 @@ export function fakeNetwork(host: FakeHost): FakeNetwork {
     addressesOf: (name) =>
       network.unplugged.includes(name)
         ? []
-        : [...valuesOf(loaded.get(name) ?? "", "Address"), ...(isLeased(name) ? [network.lease ?? ""] : [])],
+        : [...valuesOf(loaded.get(name) ?? "", "Address"), ...(isLeased(name) ? [leaseOf(name) ?? ""] : [])],
     boot() {
       network.devices.clear();
       network.mtus.clear();
@@ -61,18 +71,21 @@ export function fakeNetwork(host: FakeHost): FakeNetwork {
       family: cidr.includes(":") ? "inet6" : "inet",
       local: cidr.split("/")[0],
       prefixlen: Number(cidr.split("/")[1]),
-      dynamic: cidr === network.lease && isLeased(ifname),
+      dynamic: cidr === leaseOf(ifname) && isLeased(ifname),
     })),
     group: valuesOf(loaded.get(ifname) ?? "", "Group")[0] ?? "default",
     ...more,
   });
   const links = (): readonly object[] => [
     ...Object.entries(FAKE_INTERFACE_MACS).map(([name, address]) => linkOf(name, { address })),
+    ...(network.bmcLease === undefined ? [] : [linkOf("usb0", { address: "02:00:00:00:00:99" })]),
     ...[...network.devices].map(([name, text]) => linkOf(name, { linkinfo: { info_kind: valuesOf(text, "Kind")[0] } })),
     linkOf("kube-bridge", { linkinfo: { info_kind: "bridge" } }),
   ];
   const routes = (): readonly object[] => [
-    ...(isLeased("eno1") ? [{ dst: "default", dev: "eno1", gateway: "192.0.2.1", metric: 1024 }] : []),
+    ...["eno2", "eno1"]
+      .filter((dev) => isLeased(dev) && network.hasNoGateway !== true)
+      .map((dev) => ({ dst: "default", dev, gateway: leaseOf(dev)?.replace(/\d+\/\d+$/, "1"), metric: 1024 })),
     ...[...loaded].flatMap(([dev, text]) =>
       valuesOf(text, "Destination=0.0.0.0/0\nGateway").map((gateway) => ({
         dst: "default",

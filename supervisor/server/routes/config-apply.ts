@@ -30,7 +30,12 @@ import {
 } from "../secrets.ts";
 import { isResetInProgress } from "../../node/reset-files.ts";
 import { baselineEtag, currentEtag, redactedEtag } from "../config-etag.ts";
-import { STALE_PLAN_RESPONSE, computePlanConfirmation, describeBoundDisks } from "../plan-confirmation.ts";
+import {
+  STALE_PLAN_RESPONSE,
+  computePlanConfirmation,
+  describeBoundDisks,
+  findLinkInConfirmation,
+} from "../plan-confirmation.ts";
 
 export const applyRequestBodySchema = z.strictObject({
   document: z.string().optional(),
@@ -248,20 +253,24 @@ async function acceptBeforeBootstrap(
     warnings: findings,
   };
   const { secrets = {}, confirmation } = context.body;
+  const linkHints = (context.header("corium-interface") ?? "").toLowerCase().match(/[^\s,]+/g) ?? [];
   if (isDryRun)
     return jsonResponse(200, {
       ...response,
       ...(await findMissingSecretsForApply(services, document)),
-      ...(await previewFirstBoot(services, text, document, secrets)),
+      ...(await previewFirstBoot(services, text, document, secrets, linkHints)),
     });
+  const confirmedLink = findLinkInConfirmation(confirmation);
   const accepted = await acceptFirstBootDocument(services, {
     text,
     document,
     requester,
     origin: "apply",
     secrets,
+    confirmedLink,
     isConfirmed: (disks) =>
-      confirmation === undefined || confirmation === computePlanConfirmation(currentEtag(services.state), text, disks),
+      confirmation === undefined ||
+      confirmation === computePlanConfirmation(currentEtag(services.state), text, disks, confirmedLink),
   });
   if (!accepted.ok) return accepted.error;
   const names = Object.keys(secrets);

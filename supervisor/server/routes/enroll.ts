@@ -13,6 +13,7 @@ import { validateNewOperatorCa } from "../../../lib/pki/authority.ts";
 import { storeSecrets } from "../../../provision/machine/store-secrets.ts";
 import type { Requester } from "../../../api/records.ts";
 import { describeRequester } from "../../../state/requester.ts";
+import { recordConfirmedLink } from "../../first-boot/node-link.ts";
 import { recordConfirmedDisks } from "../../first-boot/confirmed-disks.ts";
 import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { isAwaitingClaimAfterReKey } from "../../node/re-key.ts";
@@ -222,6 +223,7 @@ async function claimNode(
   if (!stored.ok) return problem(503, formatErrorForResponse(stored.error), { reason: "not-written" });
   if (body.document !== undefined) {
     recordConfirmedDisks(state, body.document, disks);
+    recordConfirmedLink(state, body.document, undefined);
     const written = await host.files.write(services.paths.config, body.document, { mode: 0o600 });
     if (!written.ok) return problem(503, formatErrorForResponse(written.error), { reason: "not-written" });
   }
