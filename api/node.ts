@@ -164,6 +164,8 @@ export interface NodeAnswer {
     readonly state: "idle" | "waiting" | "running" | "failed" | "done";
     /** What the node is doing or waiting for. */
     readonly message?: string;
+    /** Explains a wait, as lines of text. */
+    readonly details?: readonly string[];
     /** The cause of a failure, as lines of text. */
     readonly error?: readonly string[];
     /** The MAC addresses of the machine's network interfaces. */

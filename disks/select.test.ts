@@ -31,7 +31,7 @@ describe("resolveDevice", () => {
     if (disk === undefined) throw new Error("no disk");
     const find = (sizeBytes: number, ref: DeviceRef) => {
       const only = { ...disk, sizeBytes, identity: { ...disk.identity, sizeBytes } };
-      return resolveDiskRef(ref, { disks: [only], arrays: [], unknown: [] }).ok;
+      return resolveDiskRef(ref, { disks: [only] }).ok;
     };
     fc.assert(
       fc.property(fc.integer({ min: 2048, max: 2 ** 36 }), fc.boolean(), (sectors, isSpaced) => {

@@ -3,7 +3,7 @@ import { fail } from "../lib/core/app-error.ts";
 import { formatDeviceRef } from "../config/device.ts";
 import { parseSize } from "../config/size.ts";
 import type { DeviceRef, DeviceSelector } from "../config/document.ts";
-import type { Disk, DiskInventory } from "../lib/core/disk.ts";
+import type { Disk, DiskInventory, DisksInUseInventory, ListedDisk } from "../lib/core/disk.ts";
 import { isSameDisk } from "../lib/core/disk.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
@@ -14,7 +14,7 @@ import { isReadFailureForDisk } from "./lint.ts";
  * Resolves a device path or selector to exactly one disk. On failure, the error lists every disk with its size in bytes
  * and why it does or does not match. Disks that match come first, even if they cannot be used.
  */
-export function resolveDiskRef(ref: DeviceRef, inventory: DiskInventory): Result<Disk, AppError> {
+export function resolveDiskRef<D extends ListedDisk>(ref: DeviceRef, inventory: DisksInUseInventory<D>): Result<D, AppError> {
   const described = inventory.disks.filter((disk) => isDescribedBy(ref, disk));
   const others = inventory.disks.filter((disk) => !described.includes(disk));
   const candidates = [...described, ...others].map((disk) => ({ disk, reasons: listMismatches(ref, disk, inventory) }));
@@ -56,19 +56,40 @@ export function checkDiskUsability(
   return { usable: true, reason: disk.isRemovable ? "blank, but removable: select it by path or serial" : "blank" };
 }
 
+/** Returns true for a selector such as `{type: nvme}`, which describes a kind of disk instead of naming one. */
+export const isPropertySelector = (ref: DeviceRef): boolean =>
+  typeof ref !== "string" && ref.serial === undefined && ref.wwn === undefined;
+
+/**
+ * Returns true if the reference selects no disk, but would once another disk appears. That is not so if it names a disk
+ * that is present and unusable, or describes disks that cannot be told apart.
+ */
+export function isDiskYetToAppear(ref: DeviceRef, inventory: DisksInUseInventory): boolean {
+  const described = inventory.disks.filter((disk) => isDescribedBy(ref, disk));
+  if (!isPropertySelector(ref)) return described.length === 0;
+  return described.every(
+    (disk) => listMismatches(ref, disk, inventory).length > 0 && listIdentityProblems(disk, inventory).length === 0,
+  );
+}
+
 /** Returns true if the path or selector matches the disk, even if the disk may not be used. */
-export const diskMatchesRef = (ref: DeviceRef, disk: Disk, inventory: DiskInventory): boolean =>
+export const diskMatchesRef = (ref: DeviceRef, disk: ListedDisk, inventory: DisksInUseInventory): boolean =>
   isDescribedBy(ref, disk) && (typeof ref === "string" || listSerialConflicts(ref, disk, inventory).length === 0);
 
 /** Compares the disk's own attributes with the path or selector, regardless of the other disks. */
-const isDescribedBy = (ref: DeviceRef, disk: Disk): boolean =>
+const isDescribedBy = (ref: DeviceRef, disk: ListedDisk): boolean =>
   typeof ref === "string" ? disk.path === ref || disk.links.includes(ref) : selectorMismatches(ref, disk).length === 0;
 
-function listExclusionReasons(disk: Disk, inventory: DiskInventory): string[] {
+function listExclusionReasons(disk: ListedDisk, inventory: DisksInUseInventory): string[] {
   const reasons: string[] = [];
   if (disk.isBootMedium) reasons.push("the boot media of this system");
   if (disk.isSystemDisk) reasons.push("the disk of the running system");
   if (disk.isReadOnly) reasons.push("read-only");
+  return [...reasons, ...listIdentityProblems(disk, inventory)];
+}
+
+function listIdentityProblems(disk: ListedDisk, inventory: DisksInUseInventory): string[] {
+  const reasons: string[] = [];
   const { wwn, serial, byPath } = disk.identity;
   // A disk's identity is verified again before every write, which is impossible if it has no identifier.
   if (wwn === undefined && serial === undefined && byPath === undefined)
@@ -78,7 +99,7 @@ function listExclusionReasons(disk: Disk, inventory: DiskInventory): string[] {
   return reasons;
 }
 
-function listMismatches(ref: DeviceRef, disk: Disk, inventory: DiskInventory): string[] {
+function listMismatches(ref: DeviceRef, disk: ListedDisk, inventory: DisksInUseInventory): string[] {
   if (typeof ref === "string") {
     if (!diskMatchesRef(ref, disk, inventory)) return [`not ${ref}`];
     return listExclusionReasons(disk, inventory);
@@ -93,14 +114,14 @@ function listMismatches(ref: DeviceRef, disk: Disk, inventory: DiskInventory): s
   return reasons;
 }
 
-function listSerialConflicts({ serial }: DeviceSelector, disk: Disk, inventory: DiskInventory): string[] {
+function listSerialConflicts({ serial }: DeviceSelector, disk: ListedDisk, inventory: DisksInUseInventory): string[] {
   if (serial === undefined || disk.identity.serial !== serial.trim()) return [];
   const others = inventory.disks.filter((other) => other !== disk && other.identity.serial === disk.identity.serial);
   if (others.length === 0) return [];
   return [`has the same serial as ${others.map((other) => other.path).join(", ")}, so the serial cannot select it`];
 }
 
-function selectorMismatches(selector: DeviceSelector, disk: Disk): string[] {
+function selectorMismatches(selector: DeviceSelector, disk: ListedDisk): string[] {
   const reasons: string[] = [];
   const { identity } = disk;
   const compareField = (
@@ -168,7 +189,7 @@ function isWildcardMatch(glob: string, text: string): boolean {
   return /^\**$/.test(glob.slice(globIndex));
 }
 
-function hintFor(ref: DeviceRef, inventory: DiskInventory): string {
+function hintFor(ref: DeviceRef, inventory: DisksInUseInventory): string {
   if (typeof ref !== "string" && ref.serial !== undefined && inventory.disks.every((disk) => !disk.identity.serial))
     return "no disk on this machine reports a serial; select the disk by its path under /dev/disk/by-path";
   return "change the device to one of the listed disks, or connect the missing disk";

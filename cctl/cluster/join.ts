@@ -132,6 +132,8 @@ const RESTARTED_FROM_MEDIA_ERROR = appError(
 
 function describeActivity({ operation, setup }: NodeAnswer): string {
   if (setup?.isLive === true && setup.state === "done") return "installed; rebooting from its disk";
+  // An operation that a power loss interrupted keeps its last message while the node waits to resume it.
+  if (setup?.details !== undefined) return `${setup.message}; \`cctl status\` has the details`;
   const activity = operation?.message ?? operation?.step ?? setup?.message ?? "starting";
   return setup?.isLive === true ? `installing: ${activity}` : activity;
 }

@@ -80,7 +80,11 @@ export function buildStatusRows(
     for (const line of [...formatInactiveRaidMembers(array), formatArrayRepairHint(array, localName)])
       add("", line === undefined ? "" : `  ${line}`);
   }
-  const { kubernetes } = node;
+  const { setup, kubernetes } = node;
+  if (setup?.state === "waiting" && setup.message !== undefined) {
+    add(setup.isLive ? "installer" : "first boot", paint(escapeControlChars(setup.message), "yellow"));
+    for (const line of setup.details ?? []) add("", escapeControlChars(line));
+  }
   if (kubernetes !== undefined) {
     add(
       "kubernetes",

@@ -147,7 +147,10 @@ export interface OwnedStorage {
   readonly disks: readonly DiskIdentity[];
 }
 
+/** What is known about a disk without opening it. */
+export type ListedDisk = Omit<Disk, "signatures">;
+
 /** A reduced disk inventory that lists the disks and what uses them, but not their contents. */
-export interface DisksInUseInventory {
-  readonly disks: readonly Pick<Disk, "path" | "identity" | "users" | "isBootMedium">[];
+export interface DisksInUseInventory<D extends ListedDisk = ListedDisk> {
+  readonly disks: readonly D[];
 }

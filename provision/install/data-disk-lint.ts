@@ -18,7 +18,7 @@ export function lintSystemDiskNotUsedForData(
   targets: readonly { readonly field: string; readonly disk: Disk }[],
   inventory: DiskInventory,
 ): readonly Finding[] {
-  return dataDevices(document).flatMap(({ path, device }): Finding[] => {
+  return listDataDeviceRefs(document).flatMap(({ path, device }): Finding[] => {
     if (typeof device === "string" && (isUnstableDeviceName(device) || parseRaidArrayName(device) !== undefined))
       return [];
     const found = resolveDiskRef(device, inventory);
@@ -29,16 +29,24 @@ export function lintSystemDiskNotUsedForData(
   });
 }
 
-function dataDevices(document: DataStorageSections): readonly { readonly path: string; readonly device: DeviceRef }[] {
+/** A reference to a disk, with the document field that holds it. */
+export interface DeviceRefField {
+  readonly path: string;
+  readonly device: DeviceRef;
+  /** The name of the RAID array, if the disk is a member or a spare. */
+  readonly array?: string;
+}
+
+export function listDataDeviceRefs(document: DataStorageSections): readonly DeviceRefField[] {
   const { disks = [], raid = [], luks = [], zfs = [] } = document;
   const list = (path: string, devices: readonly DeviceRef[]) =>
     devices.map((device, index) => ({ path: `${path}[${index}]`, device }));
   return [
     ...disks.map(({ device }, index) => ({ path: `disks[${index}].device`, device })),
-    ...raid.flatMap(({ devices, spares }, index) => [
+    ...raid.flatMap(({ name, devices, spares }, index) => [
       ...list(`raid[${index}].devices`, devices),
       ...list(`raid[${index}].spares`, spares),
-    ]),
+    ].map((field) => ({ ...field, array: name }))),
     ...luks.map(({ device }, index) => ({ path: `luks[${index}].device`, device })),
     ...zfs.flatMap(({ vdevs }, index) =>
       vdevs.flatMap(({ devices }, vdev) => list(`zfs[${index}].vdevs[${vdev}].devices`, devices)),

@@ -177,6 +177,7 @@ function renderWork({ bootstrap, node }: ConsoleView): string[] {
   return [
     ...(step === undefined ? [] : [`step: ${step}`]),
     ...(message === undefined || message === step ? [] : [formatProgressLine(message)]),
+    ...(bootstrap?.details ?? []).map((line) => `  ${line}`),
     ...(bootstrap?.error ?? []).map((line, at) => (at === 0 ? `error: ${line}` : `  ${line.trim()}`)),
   ];
 }

@@ -80,6 +80,7 @@ import type { OperationHandle } from "../../state/runner.ts";
 import { listDataDisks } from "../../provision/first-boot/disk-plan.ts";
 import { applySeedSettings } from "./seed-settings.ts";
 import { checkConfirmedDisks } from "./confirmed-disks.ts";
+import { waitForDisks } from "./wait-for-disks.ts";
 import { readVolumeRestoreRecord } from "../../state/volume-restore.ts";
 import { checkCopiesSurviveFirstBoot } from "../volume-restore/first-boot.ts";
 
@@ -144,6 +145,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
   }
   const passed = await waitUntilProvisioningAllowed(services, first.value);
   if (!passed.ok) return bootstrapFailure(passed.error);
+  if ((await waitForDisks(services, passed.value)) === "new-document") return bootstrapFromDisk(services);
   const run = await startOrResumeBootstrapOperation(services, "bootstrap");
   if (!run.ok) return bootstrapFailure(run.error);
   const provisioned = await provision(services, passed.value, run.value);

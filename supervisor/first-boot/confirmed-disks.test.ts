@@ -171,7 +171,8 @@ describe("the first boot after a confirmed plan", () => {
     await node.confirm(DATA_DISK);
     let reads = 0;
     const readInventory = async () => ok({ ...node.machine.inventory, ...(reads++ > 0 && change) });
-    expect(await node.firstBoot({ readInventory })).toContain("since it was inspected");
+    const readDiskUse = async () => ok(node.machine.inventory);
+    expect(await node.firstBoot({ readInventory, readDiskUse })).toContain("since it was inspected");
     expect(node.writes()).toEqual([]);
   });
 

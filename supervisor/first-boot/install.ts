@@ -47,6 +47,7 @@ import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
 import { findInstallTargets, listSystemDisks } from "../../provision/first-boot/disk-plan.ts";
 import { applySeedSettings } from "./seed-settings.ts";
 import { checkConfirmedDisks } from "./confirmed-disks.ts";
+import { waitForDisks } from "./wait-for-disks.ts";
 
 export async function installFromLive(services: BootstrapServices): Promise<BootstrapOutcome> {
   const { reporter } = services;
@@ -68,6 +69,7 @@ export async function installFromLive(services: BootstrapServices): Promise<Boot
     reporter.emit({ state: "idle", message });
     return { ok: true };
   }
+  if ((await waitForDisks(services, obtained.value)) === "new-document") return installFromLive(services);
   const run = await startOrResumeBootstrapOperation(services, "install");
   if (!run.ok) return bootstrapFailure(run.error);
   const installed = await install(services, obtained.value, run.value);

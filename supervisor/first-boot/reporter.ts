@@ -38,6 +38,7 @@ export function createBootstrapReporter(
     emit(next) {
       const line = next.error?.join("\n") ?? next.message;
       if (line !== undefined && line !== status.message) log(line);
+      for (const detail of next.details ?? []) if (status.details?.includes(detail) !== true) log(detail);
       for (const location of next.looked ?? []) log(`no document: ${location}`);
       if (next.step !== undefined) titlesByStepId.set(next.step.id, next.step.title);
       status = {

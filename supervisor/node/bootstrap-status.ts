@@ -17,6 +17,8 @@ const schema = z.object({
   startedSteps: z.array(z.string()).optional(),
   /** Describes what bootstrap is doing or waiting for. */
   message: z.string().optional(),
+  /** Explains a wait, for example with the disks that are present and why they do not match. */
+  details: z.array(z.string()).readonly().optional(),
   /** The failure as lines of text: first the error chain, then details and hints. */
   error: z.array(z.string()).optional(),
   warnings: z.array(z.string()).optional(),

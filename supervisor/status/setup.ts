@@ -15,12 +15,13 @@ export async function readSetupStatus(
   { host, bootstrap, boot }: SetupStatusSources,
   state: BootstrapStatus["state"],
 ): Promise<NonNullable<NodeAnswer["setup"]>> {
-  const { message, step, error } = (await bootstrap.read()) ?? {};
+  const { message, details, step, error } = (await bootstrap.read()) ?? {};
   const activity = message ?? step?.title;
   return {
     isLive: boot?.mode === "live",
     state,
     ...(activity === undefined ? {} : { message: activity }),
+    ...(details === undefined ? {} : { details }),
     ...(error === undefined ? {} : { error }),
     macAddresses: await readMacAddresses(host),
   };
