@@ -55,8 +55,7 @@ function latestReplacement(named: ReplacedDisk, replaced: readonly ReplacedDisk[
 
 function refersToNewDisk(ref: DeviceRef, { new: disk, newLinks }: ReplacedDisk): boolean {
   if (typeof ref === "string") return newLinks.includes(ref);
-  return (
-    (ref.serial !== undefined && ref.serial.trim() === disk.serial) ||
-    (ref.wwn !== undefined && ref.wwn.trim() === disk.wwn)
-  );
+  // Another member may share the new disk's WWN, so a serial decides if there is one.
+  if (ref.serial !== undefined) return ref.serial.trim() === disk.serial;
+  return ref.wwn !== undefined && ref.wwn.trim() === disk.wwn;
 }

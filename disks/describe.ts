@@ -1,4 +1,5 @@
 import type { Disk, DiskIdentity, DiskUser, DiskInventory, Signature } from "../lib/core/disk.ts";
+import { getDiskName } from "../lib/core/disk.ts";
 import { formatSize } from "../lib/core/size.ts";
 
 /**
@@ -16,12 +17,9 @@ export function describeDisk(disk: { readonly path: string; readonly identity: D
 }
 
 export function describeDiskIdentity(identity: DiskIdentity): string {
-  const name =
-    identity.serial !== undefined
-      ? `serial ${identity.serial}`
-      : identity.wwn !== undefined
-        ? `wwn ${identity.wwn}`
-        : (identity.byPath ?? "no serial");
+  const { serial, wwn } = identity;
+  const value = getDiskName(identity) ?? "no serial";
+  const name = value === serial ? `serial ${value}` : value === wwn ? `wwn ${value}` : value;
   return [identity.model ?? "no model", name, formatSize(identity.sizeBytes)].join(", ");
 }
 

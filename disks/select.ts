@@ -14,7 +14,10 @@ import { isReadFailureForDisk } from "./lint.ts";
  * Resolves a device path or selector to exactly one disk. On failure, the error lists every disk with its size in bytes
  * and why it does or does not match. Disks that match come first, even if they cannot be used.
  */
-export function resolveDiskRef<D extends ListedDisk>(ref: DeviceRef, inventory: DisksInUseInventory<D>): Result<D, AppError> {
+export function resolveDiskRef<D extends ListedDisk>(
+  ref: DeviceRef,
+  inventory: DisksInUseInventory<D>,
+): Result<D, AppError> {
   const described = inventory.disks.filter((disk) => isDescribedBy(ref, disk));
   const others = inventory.disks.filter((disk) => !described.includes(disk));
   const candidates = [...described, ...others].map((disk) => ({ disk, reasons: listMismatches(ref, disk, inventory) }));
@@ -29,7 +32,9 @@ export function resolveDiskRef<D extends ListedDisk>(ref: DeviceRef, inventory: 
   if (matching.length > 1)
     return fail("disk-ambiguous", `${matching.length} disks match ${wanted}, but exactly one must match`, {
       details,
-      hint: "select the disk by its serial or wwn",
+      hint: matching.some(({ disk }) => sharesWwn(disk, inventory))
+        ? "these disks do not have a wwn of their own; select the disk by its serial, or by its path under /dev/disk/by-path"
+        : "select the disk by its serial or wwn",
     });
   return fail("disk-not-found", `${described.length > 0 ? "no usable disk" : "no disk"} matches ${wanted}`, {
     details: details.length > 0 ? details : ["no disks were detected"],
@@ -71,6 +76,13 @@ export function isDiskYetToAppear(ref: DeviceRef, inventory: DisksInUseInventory
     (disk) => listMismatches(ref, disk, inventory).length > 0 && listIdentityProblems(disk, inventory).length === 0,
   );
 }
+
+const sharesWwn = (disk: ListedDisk, { disks }: DisksInUseInventory): boolean =>
+  disk.identity.wwn !== undefined && disks.some((other) => other !== disk && other.identity.wwn === disk.identity.wwn);
+
+/** Lists the disk's links that no other disk has. A link that several disks have points to any one of them. */
+export const listUnsharedLinks = (disk: ListedDisk, { disks }: DisksInUseInventory): readonly string[] =>
+  disk.links.filter((link) => !disks.some((other) => other !== disk && other.links.includes(link)));
 
 /** Returns true if the path or selector matches the disk, even if the disk may not be used. */
 export const diskMatchesRef = (ref: DeviceRef, disk: ListedDisk, inventory: DisksInUseInventory): boolean =>

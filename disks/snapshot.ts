@@ -1,5 +1,5 @@
 /** Reduces a disk to the facts that are the same in every boot, so that a plan can be compared with the machine later. */
-import type { Disk, DiskSnapshot, StableSignature } from "../lib/core/disk.ts";
+import { type Disk, type DiskSnapshot, type StableSignature, getUniqueWwn } from "../lib/core/disk.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
 export function takeDiskSnapshot({ identity, signatures, partitions }: Disk): DiskSnapshot {
@@ -13,12 +13,17 @@ export function takeDiskSnapshot({ identity, signatures, partitions }: Disk): Di
 
 const signatureKey = ({ type, uuid, label }: StableSignature): string => JSON.stringify([type, uuid, label]);
 
-/**
- * The port counts only for a disk that has neither a WWN nor a serial number. This is stricter than `isSameDisk`,
- * because some enclosures report one WWN for every disk.
- */
-export const diskIdentityKey = ({ identity: { wwn, serial, model, sizeBytes, byPath } }: DiskSnapshot): string =>
-  JSON.stringify([wwn, serial, model, sizeBytes, (wwn ?? serial) === undefined ? byPath : undefined]);
+/** The port counts only for a disk that has neither a serial number nor a WWN of its own. */
+export function diskIdentityKey({ identity }: DiskSnapshot): string {
+  const { wwn, serial, model, sizeBytes, byPath } = identity;
+  return JSON.stringify([
+    wwn,
+    serial,
+    model,
+    sizeBytes,
+    (serial ?? getUniqueWwn(identity)) === undefined ? byPath : undefined,
+  ]);
+}
 
 /** Two snapshots have the same digest if they show the same disk with the same signatures. */
 export const digestDiskSnapshot = (snapshot: DiskSnapshot): string =>

@@ -1,6 +1,6 @@
 /**
  * Identifies a disk across reboots, independently of its kernel device name. Real hardware has at least one of `wwn`
- * and `serial`; if neither is present, `byPath` identifies the disk.
+ * and `serial`; if neither is present, `byPath` identifies the disk. Compare identities only with `isSameDisk`.
  */
 export interface DiskIdentity {
   readonly wwn?: string;
@@ -113,11 +113,60 @@ export interface MdArray {
   readonly label?: string;
 }
 
+/** USB enclosures and cheap SSDs report such a WWN for every disk: all zeros, or a vendor prefix of zeros. */
+export const isPlaceholderWwn = (wwn: string): boolean => /^(0x5000000[0-9a-f]{9}|(0x|eui\.|uuid\.)[0-]+)$/.test(wwn);
+
+/** Returns the disk's WWN, unless it is one that many disks have. */
+export const getUniqueWwn = ({ wwn }: DiskIdentity): string | undefined =>
+  wwn === undefined || isPlaceholderWwn(wwn) ? undefined : wwn;
+
+/** Returns the one value that best tells this disk from others. */
+export const getDiskName = (identity: DiskIdentity): string | undefined =>
+  identity.serial ?? getUniqueWwn(identity) ?? identity.byPath ?? identity.wwn;
+
+/**
+ * No single field is unique: cheap disks share a WWN, and NVMe namespaces or the volumes of a RAID controller share a
+ * serial. So either can tell two disks apart. In doubt they are different, because that only leads to a refusal.
+ */
 export function isSameDisk(a: DiskIdentity, b: DiskIdentity): boolean {
   if (a.sizeBytes !== b.sizeBytes) return false;
-  if (a.wwn !== undefined && b.wwn !== undefined) return a.wwn === b.wwn;
-  if (a.serial !== undefined && b.serial !== undefined) return a.serial === b.serial && a.model === b.model;
-  return a.byPath !== undefined && a.byPath === b.byPath;
+  const hasSerials = a.serial !== undefined && b.serial !== undefined;
+  if (hasSerials && a.serial !== b.serial) return false;
+  if (a.wwn !== undefined && b.wwn !== undefined && a.wwn !== b.wwn)
+    return hasSerials && a.model === b.model && canWwnHaveChanged(a, b);
+  const hasSameUniqueWwn = a.wwn === b.wwn && getUniqueWwn(a) !== undefined;
+  if (hasSerials) return hasSameUniqueWwn || a.model === b.model;
+  if (!areModelsCompatible(a.model, b.model)) return false;
+  if (hasSameUniqueWwn) return true;
+  const hasOwnName = [a, b].some((each) => (each.serial ?? getUniqueWwn(each)) !== undefined);
+  return !hasOwnName && a.wwn === b.wwn && a.byPath === b.byPath && (a.byPath ?? a.wwn) !== undefined;
+}
+
+/**
+ * An enclosure replaces a disk's WWN with a placeholder. The kernel replaces that of an NVMe namespace with
+ * `nvme.VENDOR-SERIAL-MODEL-NSID` if it has already seen the same one, which depends on the order of probing.
+ */
+function canWwnHaveChanged(a: DiskIdentity, b: DiskIdentity): boolean {
+  const isMadeUp = ({ wwn = "" }: DiskIdentity): boolean => wwn.startsWith("nvme.");
+  if (isMadeUp(a) !== isMadeUp(b)) return getNvmeNamespaceId(a) === getNvmeNamespaceId(b);
+  return (getUniqueWwn(a) === undefined) !== (getUniqueWwn(b) === undefined);
+}
+
+function getNvmeNamespaceId({ wwn = "", byPath = "" }: DiskIdentity): number {
+  const hex = /^nvme\..*-([0-9a-f]{8})$/.exec(wwn)?.[1];
+  // An unknown ID is NaN, which equals no other.
+  return hex === undefined ? Number(/-nvme-(\d+)$/.exec(byPath)?.[1]) : Number.parseInt(hex, 16);
+}
+
+/** udev writes underscores for spaces, and sysfs truncates the model to 16 characters. */
+function areModelsCompatible(a = "", b = ""): boolean {
+  const [x = "", y = ""] = [a, b].map((model) =>
+    model
+      .replace(/[\s_]+/g, " ")
+      .slice(0, 16)
+      .trim(),
+  );
+  return x === "" || y === "" || x === y;
 }
 
 /**

@@ -2,7 +2,7 @@
 import type { FirstBootDisk } from "../../api/wire.ts";
 import { describeDiskIdentity } from "../../disks/describe.ts";
 import { digestDiskSnapshot, diskIdentityKey } from "../../disks/snapshot.ts";
-import { type DiskSnapshot, type OwnedStorage, isSameDisk } from "../../lib/core/disk.ts";
+import { type DiskSnapshot, type OwnedStorage, getUniqueWwn, isSameDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { toMdadmUuid } from "../../raid/argv.ts";
 import type { StepIntent } from "../../state/model.ts";
@@ -29,7 +29,7 @@ export function lintConfirmedDisks(planned: readonly PlannedDisk[], input: Confi
     const wasUnusable = candidates.length === 0 || candidates.some(({ effect }) => effect === "refused");
     const isResumed = !input.hasWipeOwnConsent && isOwnWork(disk, [], input);
     if (wasUnusable && (disk.effect === "blank" || disk.effect === "reused" || isResumed)) return [];
-    const same = candidates.find(({ snapshot }) => diskIdentityKey(snapshot) === diskIdentityKey(disk.snapshot));
+    const same = candidates.find(({ snapshot }) => isConfirmedDisk(snapshot, disk.snapshot));
     if (same === undefined) {
       const expected = candidates.find(({ field }) => field === disk.field);
       return [difference(disk, expected, "is not the disk that was confirmed", suggestStableSelector(expected))];
@@ -39,11 +39,19 @@ export function lintConfirmedDisks(planned: readonly PlannedDisk[], input: Confi
     const isRefusalLifted = (same.needsWipeOwn === true && input.hasWipeOwnConsent) || isOwnWork(disk, [], input);
     if (same.effect === "refused" && disk.effect === "erased" && !isRefusalLifted)
       return [difference(disk, same, "would be erased, but the confirmed plan refused it")];
-    const isUnchanged = digestDiskSnapshot(same.snapshot) === digestDiskSnapshot(disk.snapshot);
+    const isUnchanged =
+      digestDiskSnapshot({ ...same.snapshot, identity: disk.snapshot.identity }) === digestDiskSnapshot(disk.snapshot);
     return isUnchanged || isOwnWork(disk, same.snapshot.signatures, input)
       ? []
       : [difference(disk, same, "has other contents than when it was confirmed")];
   });
+}
+
+/** Every field must be equal, except for a WWN that is known to change between boots. */
+function isConfirmedDisk(confirmed: DiskSnapshot, found: DiskSnapshot): boolean {
+  const [before, now] = [confirmed.identity, found.identity];
+  const hasOtherWwn = before.wwn !== undefined && now.wwn !== undefined && before.wwn !== now.wwn;
+  return hasOtherWwn ? isSameDisk(before, now) : diskIdentityKey(confirmed) === diskIdentityKey(found);
 }
 
 /** The members of one array may change places, so `raid[0].devices[1]` counts as `raid[0].devices`. */
@@ -72,8 +80,8 @@ function isOwnWork(
 
 function suggestStableSelector(expected: ConfirmedDisk | undefined): string | undefined {
   if (expected === undefined) return undefined;
-  const { serial, wwn, byPath } = expected.snapshot.identity;
-  const [key, value] = serial === undefined ? ["wwn", wwn] : ["serial", serial];
+  const { serial, byPath } = expected.snapshot.identity;
+  const [key, value] = serial === undefined ? ["wwn", getUniqueWwn(expected.snapshot.identity)] : ["serial", serial];
   const selector = value === undefined ? byPath : `{ ${key}: ${JSON.stringify(value)} }`;
   return `to use the confirmed disk, set ${expected.field} to ${selector}`;
 }

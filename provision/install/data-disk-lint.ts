@@ -43,10 +43,12 @@ export function listDataDeviceRefs(document: DataStorageSections): readonly Devi
     devices.map((device, index) => ({ path: `${path}[${index}]`, device }));
   return [
     ...disks.map(({ device }, index) => ({ path: `disks[${index}].device`, device })),
-    ...raid.flatMap(({ name, devices, spares }, index) => [
-      ...list(`raid[${index}].devices`, devices),
-      ...list(`raid[${index}].spares`, spares),
-    ].map((field) => ({ ...field, array: name }))),
+    ...raid.flatMap(({ name, devices, spares }, index) =>
+      [...list(`raid[${index}].devices`, devices), ...list(`raid[${index}].spares`, spares)].map((field) => ({
+        ...field,
+        array: name,
+      })),
+    ),
     ...luks.map(({ device }, index) => ({ path: `luks[${index}].device`, device })),
     ...zfs.flatMap(({ vdevs }, index) =>
       vdevs.flatMap(({ devices }, vdev) => list(`zfs[${index}].vdevs[${vdev}].devices`, devices)),

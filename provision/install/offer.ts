@@ -3,7 +3,7 @@
  * chooses from this list. These functions are pure.
  */
 import type { DeviceRef, Document } from "../../config/document.ts";
-import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
+import { type Disk, type DiskInventory, getUniqueWwn } from "../../lib/core/disk.ts";
 import { describeDiskContent, describeDisk, diskHoldsData } from "../../disks/describe.ts";
 import { diskMatchesRef, resolveDiskRef } from "../../disks/select.ts";
 import { digestDiskSnapshot, takeDiskSnapshot } from "../../disks/snapshot.ts";
@@ -62,7 +62,7 @@ function evaluateDisk(disk: Disk, input: InstallOfferInput): InstallOffer {
 
 /** Finds a reference to the disk by serial or WWN, or else by its port. The kernel name is never used. */
 function findStableReference(disk: Disk, inventory: DiskInventory): DeviceRef | undefined {
-  const { serial, wwn } = disk.identity;
+  const [serial, wwn] = [disk.identity.serial, getUniqueWwn(disk.identity)];
   const refs: readonly DeviceRef[] = [
     ...(serial === undefined ? [] : [{ serial }]),
     ...(wwn === undefined ? [] : [{ wwn }]),

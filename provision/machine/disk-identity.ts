@@ -1,9 +1,9 @@
 import type { DiskIdentity } from "../../lib/core/disk.ts";
-import { isSameDisk } from "../../lib/core/disk.ts";
+import { getDiskName, isSameDisk } from "../../lib/core/disk.ts";
 
 /** Describes a disk for messages, such as `Samsung SSD 870 S5Y1, 512110190592 bytes`. */
 export function formatDiskIdentity(disk: DiskIdentity): string {
-  const names = [disk.model, disk.serial ?? disk.wwn ?? disk.byPath].filter((name) => name !== undefined);
+  const names = [disk.model, getDiskName(disk)].filter((name) => name !== undefined);
   return `${names.length > 0 ? names.join(" ") : "unnamed"}, ${disk.sizeBytes} bytes`;
 }
 

@@ -3,11 +3,11 @@
  * of what is erased, kept and left behind.
  */
 import type { Role } from "../../config/document.ts";
-import { describeDisk, describeDiskIdentity } from "../../disks/describe.ts";
+import { describeDisk, describeDiskContent, describeDiskIdentity } from "../../disks/describe.ts";
 import { planDiskWipeStep } from "../../disks/plan.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Disk, DiskIdentity, DiskInventory, OwnedStorage } from "../../lib/core/disk.ts";
-import { isSameDisk } from "../../lib/core/disk.ts";
+import { getDiskName, isSameDisk } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { formatEtcdLeaveCommand } from "../../k0s/cluster/members.ts";
 import { type VolumesBeforeReset, describeVolumesAfterReset } from "../../k0s/volumes/plan.ts";
@@ -17,6 +17,7 @@ import type { ResetErasePhaseStep, ClusterExitStep, ResetWipeHeadersStep, Cluste
 import type { DocumentMountUnit } from "./mounts.ts";
 import { K0S_MOUNT_DIRECTORIES } from "./mounts.ts";
 import { checkDisksWipeable } from "./check-wipe.ts";
+import { findOwnedDisks } from "./select.ts";
 
 export interface ResetInput {
   readonly hostname: string;
@@ -69,8 +70,10 @@ export function findKeepClaimObstacle(node: {
 export function planReset(input: ResetInput): ResetPlan {
   const { hostname, isWipingDisks, encryption, keepClaim } = input;
   const isClone = input.standing.kind === "clone";
-  const { here, absent } = findOwnedDisks(input);
-  const wipes = isWipingDisks ? here.map((disk) => planDiskWipeStep(`reset:wipe:${diskId(disk.identity)}`, disk)) : [];
+  const { here, strangers, absent } = findOwnedDisks(input.owned, input.inventory);
+  const wipes = isWipingDisks
+    ? here.map((disk) => planDiskWipeStep(`reset:wipe:${getStepName(disk, here)}`, disk))
+    : [];
   const obstacle = keepClaim && findKeepClaimObstacle({ ...keepClaim, isClone, isEncrypted: encryption !== undefined });
   const isKeepingClaim = keepClaim !== undefined && obstacle === undefined;
   const volumes = describeVolumesAfterReset(input.volumes, {
@@ -84,7 +87,7 @@ export function planReset(input: ResetInput): ResetPlan {
       { kind: "reset:stop", id: "reset:stop", title: "stop k0s and every pod" },
       { kind: "reset:unmount", id: "reset:unmount", title: "unmount the filesystems of k0s and the document" },
       { kind: "reset:k0s", id: "reset:k0s", title: "remove k0s and its data from the system disk" },
-      ...(isWipingDisks ? scrubSteps(input) : []),
+      ...(isWipingDisks ? scrubSteps(input.owned, here) : []),
       ...wipes,
       { kind: "reset:files", id: "reset:files", title: "remove overlays, units, timers, keys and the document" },
       {
@@ -131,6 +134,10 @@ export function planReset(input: ResetInput): ResetPlan {
         (disk) =>
           `data disk ${describeDiskIdentity(disk)}, which is not connected and is not erased: ${describeDiskUses(disk, input)}`,
       ),
+      ...strangers.map(
+        (disk) =>
+          `disk ${describeDisk(disk)}, which is not erased because it contains ${describeDiskContent(disk)} instead of ${describeDiskUses(disk.identity, input)}`,
+      ),
       ...describeLeftInCluster(input),
       ...(input.hasSeedLinks === true && isClone
         ? [
@@ -157,12 +164,12 @@ function describeFormatting({ encryption }: ResetInput): readonly string[] {
 }
 
 /** Volumes are scrubbed before arrays, because a volume may be on an array. */
-function scrubSteps({ owned, inventory }: ResetInput): readonly ResetWipeHeadersStep[] {
+function scrubSteps(owned: readonly OwnedStorage[], here: readonly Disk[]): readonly ResetWipeHeadersStep[] {
   return (["luks", "raid"] as const).flatMap((kind) =>
     owned
       .filter((each) => each.kind === kind)
       .flatMap(({ name, uuid, disks }): ResetWipeHeadersStep[] => {
-        const destroys = disks.filter((disk) => inventory.disks.some((each) => isSameDisk(each.identity, disk)));
+        const destroys = disks.filter((disk) => here.some((each) => isSameDisk(each.identity, disk)));
         if (destroys.length === 0) return [];
         const [noun, path] =
           kind === "luks" ? ["volume", luksDevicePathByUuid(uuid)] : ["array", arrayDevicePath(uuid)];
@@ -269,21 +276,9 @@ const describeDiskUses = (disk: DiskIdentity, { owned }: ResetInput): string =>
     .map(({ kind, name }) => `${{ disk: "disk", raid: "array", luks: "volume" }[kind]} ${name}`)
     .join(", ");
 
-function findOwnedDisks({ owned, inventory }: ResetInput): {
-  readonly here: readonly Disk[];
-  readonly absent: readonly DiskIdentity[];
-} {
-  const recorded = owned
-    .flatMap(({ disks }) => disks)
-    .filter((disk, index, all) => all.findIndex((other) => isSameDisk(other, disk)) === index);
-  const isPresent = (disk: DiskIdentity): boolean => inventory.disks.some((each) => isSameDisk(each.identity, disk));
-  return {
-    // Never include the system disk or the boot media, whatever a record says.
-    here: inventory.disks.filter(
-      (disk) => !disk.isSystemDisk && !disk.isBootMedium && recorded.some((each) => isSameDisk(each, disk.identity)),
-    ),
-    absent: recorded.filter((disk) => !isPresent(disk)),
-  };
+/** Step ids must be unique, but the namespaces of an NVMe disk share their serial. */
+function getStepName({ identity }: Disk, disks: readonly Disk[]): string {
+  const name = getDiskName(identity) ?? "disk";
+  const isShared = disks.filter((each) => getDiskName(each.identity) === name).length > 1;
+  return isShared ? `${name}:${identity.byPath ?? identity.wwn}` : name;
 }
-
-const diskId = ({ serial, wwn, byPath }: DiskIdentity): string => serial ?? wwn ?? byPath ?? "disk";

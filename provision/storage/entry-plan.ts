@@ -5,7 +5,7 @@ import { describeDisk, describeDiskIdentity, diskHoldsData } from "../../disks/d
 import type { DiskClaim } from "../../disks/lint.ts";
 import type { DiskMountStep, DiskStep } from "../../disks/model.ts";
 import { planDiskWipeStep } from "../../disks/plan.ts";
-import { resolveDiskRef } from "../../disks/select.ts";
+import { listUnsharedLinks, resolveDiskRef } from "../../disks/select.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Disk, DiskIdentity, DiskInventory, MdArray, OwnedStorage, ReplacedDisk } from "../../lib/core/disk.ts";
@@ -140,7 +140,7 @@ export function resolveDeviceRefs(
       const duplicateIndex = disks.findIndex((disk) => isSameDisk(disk.identity, found.value.identity));
       if (duplicateIndex === -1) disks.push(found.value);
       else findings.push(claimedTwiceError(fieldOf(index), fieldOf(duplicateIndex), found.value));
-      if (isKernelName(ref)) findings.push(kernelNameWarning(fieldOf(index), ref, found.value));
+      if (isKernelName(ref)) findings.push(kernelNameWarning(fieldOf(index), ref, found.value, inventory));
       continue;
     }
     const { code, message, details, hint } = found.error;
@@ -173,8 +173,9 @@ const claimedTwiceError = (path: string, earlier: string, disk: Disk): Finding =
 
 const isKernelName = (ref: DeviceRef): ref is string => typeof ref === "string" && isUnstableDeviceName(ref);
 
-function kernelNameWarning(path: string, ref: string, disk: Disk): Finding {
-  const link = disk.links.find((each) => each.startsWith("/dev/disk/by-id/")) ?? disk.links[0];
+function kernelNameWarning(path: string, ref: string, disk: Disk, inventory: DiskInventory): Finding {
+  const links = listUnsharedLinks(disk, inventory);
+  const link = links.find((each) => each.startsWith("/dev/disk/by-id/")) ?? links[0];
   return {
     severity: "warning",
     code: "kernel-name",

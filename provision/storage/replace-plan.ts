@@ -8,7 +8,7 @@ import { describeDisk, describeDiskIdentity, diskHoldsData } from "../../disks/d
 import { isReadFailureForDisk, lintDisksClaimedByDocument } from "../../disks/lint.ts";
 import type { DiskWipeStep } from "../../disks/model.ts";
 import { planDiskWipeStep } from "../../disks/plan.ts";
-import { resolveDiskRef } from "../../disks/select.ts";
+import { listUnsharedLinks, resolveDiskRef } from "../../disks/select.ts";
 import type { Disk, DiskIdentity, DiskInventory, OwnedStorage, ReplacedDisk } from "../../lib/core/disk.ts";
 import { isSameDisk } from "../../lib/core/disk.ts";
 import { type Finding, errorFinding } from "../../lib/core/finding.ts";
@@ -167,7 +167,13 @@ function planResolvedReplacement(input: DiskReplacementInput, chosen: ResolvedRe
   return {
     findings: [...findings, ...(oldDisk === undefined ? [] : lintOldDiskReadable(oldDisk, inventory))],
     steps,
-    replaced: { array: name, device: deviceComparisonKey(ref), old, new: disk.identity, newLinks: disk.links },
+    replaced: {
+      array: name,
+      device: deviceComparisonKey(ref),
+      old,
+      new: disk.identity,
+      newLinks: listUnsharedLinks(disk, inventory),
+    },
   };
 }
 
@@ -206,8 +212,10 @@ function lintArrayState(spec: RaidSpec, { state }: RaidArrayStatus): Finding | u
 function findOldDiskIndex(reference: string, record: OwnedStorage, inventory: DiskInventory): number {
   const isNamed = (identity: DiskIdentity): boolean => {
     if (!reference.startsWith("/")) return identity.serial === reference || identity.wwn === reference;
-    const disk = inventory.disks.find(({ path, links }) => path === reference || links.includes(reference));
-    return disk === undefined ? identity.byPath === reference : isSameDisk(disk.identity, identity);
+    const disks = inventory.disks.filter(({ path, links }) => path === reference || links.includes(reference));
+    return disks.length === 0
+      ? identity.byPath === reference
+      : disks.some((disk) => isSameDisk(disk.identity, identity));
   };
   const found = record.disks.flatMap((identity, index) => (isNamed(identity) ? [index] : []));
   return found.length === 1 ? (found[0] ?? -1) : -1;

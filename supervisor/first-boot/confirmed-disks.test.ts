@@ -124,6 +124,21 @@ describe("the first boot after a confirmed plan", () => {
     expect(await node.firstBoot()).toBe("done");
   });
 
+  test("continues if the kernel has replaced an NVMe disk's WWN", async () => {
+    const { machine, ...node } = await startLiveMachine("S A:old");
+    const setWwn = (wwn: string): void => {
+      const byPath = "/dev/disk/by-path/pci-0000:01:00.0-nvme-1";
+      const disks = machine.inventory.disks.map((disk) =>
+        disk.path === "/dev/sdb" ? { ...disk, identity: { ...disk.identity, wwn, byPath } } : disk,
+      );
+      machine.inventory = { ...machine.inventory, disks };
+    };
+    setWwn("eui.0100000000000001");
+    await node.confirm(DATA_DISK);
+    setWwn("nvme.1e4b-41-4d-00000001");
+    expect(await node.firstBoot()).toBe("done");
+  });
+
   test("erases a disk that was refused only for the lack of --wipe-own, once that is given", async () => {
     const { machine, ...node } = await startLiveMachine("S A:old");
     const disks = machine.inventory.disks.slice(1).map(({ identity }) => identity);

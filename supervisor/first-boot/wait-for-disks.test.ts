@@ -21,7 +21,8 @@ const MINUTE_MS = 60_000;
 
 const disk = (serial: string, more: Partial<Disk> = {}, wwn = `0x5${serial}`): Disk =>
   blankDisk(`/dev/sd${serial.toLowerCase()}`, { serial, wwn, sizeBytes: 2 ** 34 }, { type: "ssd", ...more });
-const dataOn = (device: string): string => `role: single\ndisks: [{name: data, device: ${device}, mountPoint: /srv/d}]\n`;
+const dataOn = (device: string): string =>
+  `role: single\ndisks: [{name: data, device: ${device}, mountPoint: /srv/d}]\n`;
 
 /** Boots a machine whose disks appear at the given times after boot, and stops it after an hour. */
 function boot(document: string, arrivals: readonly (readonly [atMs: number, Disk])[], isLive = false) {

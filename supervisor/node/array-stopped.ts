@@ -4,7 +4,7 @@
  */
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { DiskIdentity } from "../../lib/core/disk.ts";
-import { isSameDisk } from "../../lib/core/disk.ts";
+import { getDiskName, isSameDisk } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { examineParityMembers } from "../../raid/run-steps.ts";
 import type { RaidArrayStatus, DiskIdentitiesByKernelName, ExpectedArray } from "../../raid/report.ts";
@@ -35,8 +35,8 @@ export async function isRaidAssemblyRunning(host: Host): Promise<boolean> {
   return unit.ok && unit.value.activeState === "activating";
 }
 
-const formatDiskLabel = ({ serial, wwn, byPath }: DiskIdentity): string =>
-  serial === undefined ? (wwn ?? byPath ?? "a disk") : `serial ${serial}`;
+const formatDiskLabel = (identity: DiskIdentity): string =>
+  identity.serial === undefined ? (getDiskName(identity) ?? "a disk") : `serial ${identity.serial}`;
 
 /**
  * Reads the superblocks of a stopped array and plans its start. Only recorded members and a replacement disk in

@@ -7,7 +7,7 @@ import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
-import { isSameDisk } from "../../lib/core/disk.ts";
+import { getDiskName, isSameDisk } from "../../lib/core/disk.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -158,7 +158,7 @@ function toReplaceRequest({ array, old, new: next, newLinks, isWipeAllowed }: Di
   const [link] = newLinks;
   return {
     array,
-    old: old.serial ?? old.wwn ?? old.byPath ?? "",
+    old: getDiskName(old) ?? "",
     new: next.serial ?? next.byPath ?? link ?? "",
     isWipeAllowed,
   };

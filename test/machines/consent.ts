@@ -29,6 +29,7 @@ export const isProtectedDisk = (disk: Disk): boolean =>
 const isTwin = (a: Disk, b: Disk): boolean => {
   const [x, y] = [a.identity, b.identity];
   if (a === b || x.sizeBytes !== y.sizeBytes) return false;
+  if (x.serial !== undefined && y.serial !== undefined && x.serial !== y.serial) return false;
   if (x.wwn !== undefined && y.wwn !== undefined) return x.wwn === y.wwn;
   return x.serial !== undefined && x.serial === y.serial && x.model === y.model;
 };

@@ -292,8 +292,10 @@ describe("a live system", () => {
       ).toContain("serial installed");
 
       await apply(installOn("{ disk: { bus: usb }, wipe: true }"));
-      expect(await waitForFailure("install", /no usable disk matches \{bus: usb\}/)).toMatch(
-        /\/dev\/sd\w \(.*the boot media of this system/,
+      // Another USB disk may still appear, so the installer waits.
+      const readWait = async () => (await operator.status("node1"))?.setup?.details?.join("\n") ?? false;
+      expect(await until("the wait for a disk", readWait, POLLING)).toMatch(
+        /install\.disk \{bus: usb\}:\n *\/dev\/sd\w \(.*the boot media of this system/,
       );
 
       await apply(installOn("{ disk: { serial: twin }, wipe: true }"));

@@ -111,3 +111,11 @@ test("resumes after a power loss if the new disk is already a member", () => {
   const joined = mirror(["a", "in-sync"], ["c", "in-sync"]);
   expect(codes([a, c], { isResumed: true, mirror: joined })).toEqual([]);
 });
+
+test("refuses to name the old disk by a WWN that several disks share", () => {
+  const disks = [b, a, c].map((disk) => ({ ...disk, identity: { ...disk.identity, wwn: "0x5002538e" } }));
+  const request = (old: string) => ({ array: "system", old, new: "c", isWipeAllowed: false });
+  const failed = mirror(["a", "in-sync"], ["b", "faulty"]);
+  expect(codes(disks, { request: request("0x5002538e"), mirror: failed })).toEqual(["disk-ambiguous"]);
+  expect(codes(disks, { request: request("b"), mirror: failed })).toEqual([]);
+});

@@ -3,7 +3,7 @@
  * request has no steps.
  */
 import { describeDisk } from "../../../disks/describe.ts";
-import { resolveDiskRef } from "../../../disks/select.ts";
+import { listUnsharedLinks, resolveDiskRef } from "../../../disks/select.ts";
 import type { SystemMirror, MirrorDisk } from "../../../boot/mirror/model.ts";
 import { isMirrorFullySynced } from "../../../boot/mirror/parse.ts";
 import { SYSTEM_ARRAY_NAME } from "../../../boot/mirror/report.ts";
@@ -28,7 +28,9 @@ export interface SystemDiskReplaceRequestInput extends StorageOwnershipInput {
 
 export function planSystemDiskReplaceRequest(input: SystemDiskReplaceRequestInput): DiskReplacementPlan {
   const { request, mirror, inventory, installation, id } = input;
-  const oldDisk = inventory.disks.find((disk) => isNamed(disk, request.old));
+  const named = inventory.disks.filter((disk) => isNamed(disk, request.old));
+  if (named.length > 1) return { findings: [ambiguousOldDiskFinding(request.old, named)], steps: [] };
+  const [oldDisk] = named;
   const survivors = mirror.disks.filter(({ isInSync, path }) => isInSync && path !== oldDisk?.path);
   const oldDiskRefusal = input.isResumed ? undefined : lintOldDisk(input, oldDisk, survivors);
   if (oldDiskRefusal !== undefined) return { findings: [oldDiskRefusal], steps: [] };
@@ -53,7 +55,7 @@ export function planSystemDiskReplaceRequest(input: SystemDiskReplaceRequestInpu
   const checked = [...plan.findings, ...(isNothingWiped ? [] : lintOwnDataProtected([replacement], input, "new"))];
   const findings = hasErrors(checked) ? checked : [...checked, ...lintDiskNotOwned(replacement, input.owned, "new")];
   if (hasErrors(findings)) return { findings: findings.map(withDiskReplacementHint), steps: [] };
-  const { identity, links } = replacement;
+  const [identity, links] = [replacement.identity, listUnsharedLinks(replacement, inventory)];
   const replaced = { array: SYSTEM_ARRAY_NAME, device: request.old, old: identityOf(request.old, oldDisk) };
   return { findings, steps: plan.steps, replaced: { ...replaced, new: identity, newLinks: links } };
 }
@@ -70,6 +72,14 @@ function identityOf(reference: string, disk: Disk | undefined): DiskIdentity {
   if (disk !== undefined) return disk.identity;
   return { sizeBytes: 0, ...(reference.startsWith("/") ? { byPath: reference } : { serial: reference }) };
 }
+
+const ambiguousOldDiskFinding = (reference: string, disks: readonly Disk[]): Finding =>
+  errorFinding(
+    "disk-ambiguous",
+    "old",
+    `${reference} matches several disks: ${disks.map(describeDisk).join(", ")}`,
+    "specify the disk by its serial, or by its path under /dev/disk/by-path",
+  );
 
 const arrayLostFinding = errorFinding(
   "array-lost",
