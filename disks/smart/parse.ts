@@ -1,4 +1,4 @@
-/** Parses a disk's SMART health from `smartctl --json` for ATA, NVMe and SCSI. The code is pure. */
+/** Parses a disk's SMART health from `smartctl --json` for ATA, NVMe and SCSI, and from sysfs for eMMC. */
 import { z } from "zod";
 import { parseJson } from "../../lib/core/json.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
@@ -38,6 +38,7 @@ const attribute = z.object({
   when_failed: z.string().optional(),
   raw: z.object({ string: z.string() }),
 });
+const statistic = z.object({ offset: count, value: count, flags: z.object({ valid: z.boolean() }).optional() });
 const outputSchema = z.object({
   smartctl: z.object({ messages: z.array(z.object({ string: z.string() })).optional() }).optional(),
   smart_support: z.object({ available: z.boolean(), enabled: z.boolean().optional() }).optional(),
@@ -49,6 +50,10 @@ const outputSchema = z.object({
     .object({ table: z.array(attribute) })
     .optional()
     .catch(undefined),
+  ata_device_statistics: z
+    .object({ pages: z.array(z.object({ number: count, table: z.array(statistic).optional() })) })
+    .optional()
+    .catch(undefined),
   nvme_smart_health_information_log: z
     .object({ critical_warning: count, percentage_used: count, media_errors: count })
     .optional(),
@@ -58,9 +63,14 @@ const outputSchema = z.object({
 });
 type SmartctlOutput = z.infer<typeof outputSchema>;
 
+const WORN_OUT = "its rated endurance is used up";
+const FEW_SPARE_BLOCKS = "its spare blocks are running out";
+/** The page of the ATA device statistics whose first entry is the Percentage Used Endurance Indicator. */
+export const SSD_STATISTICS_PAGE = 7;
+
 /** The meaning of each bit in the NVMe critical warning field, starting at bit 0. */
 const NVME_WARNINGS = [
-  "its spare blocks are running out",
+  FEW_SPARE_BLOCKS,
   "its temperature is out of range",
   "its reliability is degraded",
   "it has become read-only",
@@ -92,7 +102,7 @@ export function parseSmartctl(result: Pick<ExecResult, "exitCode" | "stdout">): 
     ...(passed || reportedProblems.length > 0 ? reportedProblems : ["its SMART self-assessment failed"]),
     ...((counters.unreadableSectors ?? 0) > 0 ? ["it has unreadable sectors"] : []),
     ...((counters.mediaErrors ?? 0) > 0 ? ["it has had uncorrectable errors"] : []),
-    ...((counters.wearPercent ?? 0) >= 100 ? ["its rated endurance is used up"] : []),
+    ...((counters.wearPercent ?? 0) >= 100 ? [WORN_OUT] : []),
   ];
   // smartctl marks an NVMe disk as failed for temperature alone, but overheating is temporary.
   const isFailing = !passed && bits !== NVME_TEMPERATURE;
@@ -116,13 +126,38 @@ function parseCounters(report: SmartctlOutput): Omit<SmartReading, "health" | "r
   };
   const { nvme_smart_health_information_log: nvme, scsi_error_counter_log: log } = report;
   const scsiErrors = log && Object.values(log).reduce((sum, each) => sum + (each?.total_uncorrected_errors ?? 0), 0);
+  const endurance = report.ata_device_statistics?.pages
+    .find(({ number }) => number === SSD_STATISTICS_PAGE)
+    ?.table?.find(({ offset, flags }) => offset === 8 && flags?.valid !== false);
   const all = {
     // SCSI disks without a temperature sensor report 0.
     temperatureCelsius: report.temperature?.current || undefined,
     reallocatedSectors: ata(5, /Realloc|Retired/) ?? report.scsi_grown_defect_list,
     unreadableSectors: ata(197, /Pending_Sector/),
     mediaErrors: nvme?.media_errors ?? ata(187, /Uncorr/) ?? scsiErrors,
-    wearPercent: nvme?.percentage_used ?? report.scsi_percentage_used_endurance_indicator,
+    wearPercent: nvme?.percentage_used ?? endurance?.value ?? report.scsi_percentage_used_endurance_indicator,
   };
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
+}
+
+/**
+ * Parses an eMMC's wear (JESD84-B51). `life_time` has an estimate for each of two kinds of memory: 1 to 10 are steps of
+ * 10 %, and 11 is beyond the rated life. `pre_eol_info` is 1 normally, 2 once 80 % of the spare blocks are used, and 3
+ * when that is urgent. 0 means unknown in both.
+ */
+export function parseEmmcWear(lifeTime: string, preEolInfo: string): SmartReading | SmartSilence {
+  const steps = lifeTime
+    .trim()
+    .split(" ")
+    .map(Number)
+    .filter((step) => step >= 1 && step <= 11);
+  const preEol = Number(preEolInfo);
+  if (steps.length === 0 && ![1, 2, 3].includes(preEol)) return "unsupported";
+  const wearPercent = steps.length === 0 ? undefined : (Math.max(...steps) - 1) * 10;
+  const reasons = [...([2, 3].includes(preEol) ? [FEW_SPARE_BLOCKS] : []), ...(wearPercent === 100 ? [WORN_OUT] : [])];
+  return {
+    health: reasons.length > 0 ? "warning" : "passed",
+    reasons,
+    ...(wearPercent !== undefined && { wearPercent }),
+  };
 }

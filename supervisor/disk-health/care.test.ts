@@ -214,6 +214,7 @@ describe("SMART", () => {
   test("does not wake a sleeping disk and keeps its last health result", async () => {
     const { host, care, status } = setUp();
     host.put("/sys/block/sda/device/vendor", "ATA     \n");
+    host.put("/sys/block/sda/queue/rotational", "1\n");
     for (const output of [FAILING, { exitCode: 3 }]) {
       host.programs.set("smartctl", () => output);
       await pollSmartAndRecord(care, disk("sda"));
