@@ -5,10 +5,7 @@
 import type { ArrayStartAnswer, StoppedArrayAnswer } from "../../api/wire.ts";
 import { parseRaidArrayName } from "../../config/device.ts";
 import type { Document } from "../../config/document.ts";
-import { listDocumentMountPoints } from "../../config/mount-points.ts";
-import { overlapsK0sDirectory } from "../../disks/mount.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
-import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
@@ -22,13 +19,12 @@ import type { ExpectedArray } from "../../raid/report.ts";
 import { buildArrayStartConfirmToken, formatRaidStartPrompt } from "../../raid/start.ts";
 import { forceStartArray } from "../../raid/force-start.ts";
 import { formatOperationBusyMessage } from "../../state/model.ts";
-import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
 import type { StoppedArray } from "../node/array-stopped.ts";
 import { examineStoppedArray, isRaidAssemblyRunning, isArrayStopped } from "../node/array-stopped.ts";
 import type { DiskReplaceDependencies } from "./disk-replace.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
+import { startMountsAndK0s } from "../node/start-mounts.ts";
 import { mapMountedArrays } from "../../lib/block/array-mapping.ts";
-import { isAtOrBelow } from "../../lib/core/paths.ts";
 
 export interface ArrayStartService {
   /** Lists the stopped arrays without changing anything. */
@@ -146,11 +142,9 @@ async function startConfirmed(
   return ok({ array: name, message, next: "starting the mounts and services that depend on the array", problems });
 }
 
-/**
- * Starts the units that depend on the array and returns the failures. systemd gives up on a missing device after 90 s,
- * and on every unit that depends on it.
- */
-async function startDependentUnits({ systemd }: Host, document: Document, name: string): Promise<readonly string[]> {
+/** Starts the units that depend on the array and returns the failures. */
+async function startDependentUnits(host: Host, document: Document, name: string): Promise<readonly string[]> {
+  const { systemd } = host;
   const volumes = document.luks.filter(
     ({ device }) => typeof device === "string" && parseRaidArrayName(device) === name,
   );
@@ -163,17 +157,5 @@ async function startDependentUnits({ systemd }: Host, document: Document, name: 
   const arrayMountPoints = [...document.raid.filter((each) => each.name === name), ...volumes].flatMap(
     ({ mountPoint }) => mountPoint ?? [],
   );
-  const mountPoints = listDocumentMountPoints(document).filter((point) =>
-    arrayMountPoints.some((top) => isAtOrBelow(point, top)),
-  );
-  const units = mountPoints.map((point) => `${escapeSystemdPath(point)}.mount`);
-  if (mountPoints.some(overlapsK0sDirectory)) units.push(`${k0sUnitNameOf(document)}.service`);
-  const problems: string[] = [];
-  for (const unit of units) {
-    await systemd.resetFailed(unit);
-    // Do not block, because checking a large filesystem takes longer than a client waits for a response.
-    const started = await systemd.start(unit, { noBlock: true });
-    if (!started.ok) problems.push(started.error.message);
-  }
-  return problems;
+  return startMountsAndK0s(host, document, arrayMountPoints);
 }

@@ -28,6 +28,7 @@ import { createUnfinishedJoinWatcher } from "./unfinished-join-watch.ts";
 import { createImageBundleOrderReconciler } from "./image-order-watch.ts";
 import { createKubeconfigWatcher } from "./kubeconfig-watch.ts";
 import { createLabelsWatcher } from "./labels-watch.ts";
+import { createLateDiskWatcher } from "./late-disk-watch.ts";
 import { createManifestStackReconciler } from "./manifest-watch.ts";
 import { createNodeMembershipWatcher } from "./membership-watch.ts";
 import { createSystemMirrorWatcher } from "./mirror-watch.ts";
@@ -91,6 +92,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   const space = createSpaceWatcher({ ...ports("space.json"), document: inServiceDocument });
   const ownMachineWatches = {
     space,
+    lateDisks: createLateDiskWatcher({ ...daemon, ...ports("late-disks.json"), document: inServiceDocument }),
     overlays: createOverlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),
     vip: createVipWatcher({ ...ports("vip.json"), document: inServiceDocument }),
     vipInterface: createVipInterfaceWatcher({ ...daemon, document: inServiceDocument }),
