@@ -86,6 +86,8 @@ export interface FirstBootPlan {
   readonly isProvisioning?: true;
   /** The machine's disks. Present if the machine is live and the document has no `install`. */
   readonly availableDisks?: readonly InstallOffer[];
+  /** Accompanies `availableDisks` if the firmware hides disks. It names the setting and the fix. */
+  readonly hiddenDisks?: string;
   /** A line to add to the document, such as `install: { disk: { serial: S1 } }`. Absent if no disk is blank. */
   readonly installHint?: string;
   /** In a dry run, identifies the state that this plan assumes. Send it with the document. Older nodes omit it. */
@@ -127,6 +129,8 @@ export interface EnrollAnswer {
 export interface InstallOffersAnswer {
   readonly disks: readonly InstallOffer[];
   readonly canMirror: boolean;
+  /** Set if the firmware hides disks. It names the setting and the fix. */
+  readonly hiddenDisks?: string;
   /** Present if this machine's TPM and firmware allow `install.encrypt`. */
   readonly canEncrypt?: true;
   /** Present if the live system's document sets `install.encrypt`. The installation is then always encrypted. */

@@ -9,6 +9,7 @@ import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
 import { parseArrayDataOffset, parseMdadmExamineExport } from "./examine.ts";
+import { readHiddenDisksNotice } from "./hidden.ts";
 import type { ArrayMemberInfo, RawDiskInventory } from "./inventory.ts";
 import { buildDiskInventory, listDiskAndPartitions, indexDevicesByKernelName, findPhysicalDisks } from "./inventory.ts";
 import type { LsblkDevice, ProbedSignature } from "./model.ts";
@@ -82,8 +83,10 @@ async function readDisks(
   if (!holders.ok) return holders;
   const signatures = new Map([...probes].map(([path, each]) => [path, each.signatures] as const));
   const arrays = await readMembers(host, probed, signatures, holders.value, unknown);
-  return ok(
-    buildDiskInventory({
+  const hiddenDisks = await readHiddenDisksNotice(host);
+  return ok({
+    ...(hiddenDisks !== undefined && { hiddenDisks }),
+    ...buildDiskInventory({
       tree,
       signatures,
       entries: new Map([...probes].map(([path, each]) => [path, each.entry] as const)),
@@ -97,7 +100,7 @@ async function readDisks(
       unknown: unknown.toSorted(),
       diskTypes,
     }),
-  );
+  });
 }
 
 export async function readBlockDeviceTree(host: Pick<Host, "exec">): Promise<Result<readonly LsblkDevice[], AppError>> {

@@ -37,7 +37,10 @@ export function resolveDiskRef<D extends ListedDisk>(
         : "select the disk by its serial or wwn",
     });
   return fail("disk-not-found", `${described.length > 0 ? "no usable disk" : "no disk"} matches ${wanted}`, {
-    details: details.length > 0 ? details : ["no disks were detected"],
+    details: [
+      ...(inventory.hiddenDisks === undefined ? [] : [inventory.hiddenDisks]),
+      ...(details.length > 0 ? details : ["no disks were detected"]),
+    ],
     hint: hintFor(ref, inventory),
   });
 }

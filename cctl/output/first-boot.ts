@@ -53,7 +53,12 @@ function formatDisk({ description, use, effect, content }: FirstBootDisk, paint:
 }
 
 /** Lists the machine's disks and the `install` line to add. */
-export function formatDiskChoice({ availableDisks, installHint }: FirstBootPlan): readonly string[] {
+export const formatDiskChoice = (plan: FirstBootPlan): readonly string[] => [
+  ...(plan.hiddenDisks === undefined ? [] : [`warning: ${escapeControlChars(plan.hiddenDisks)}`]),
+  ...formatAvailableDisks(plan),
+];
+
+function formatAvailableDisks({ availableDisks, installHint }: FirstBootPlan): readonly string[] {
   if (availableDisks === undefined) return [];
   if (availableDisks.length === 0) return ["no disks were detected"];
   const example = availableDisks.find(({ isAccepted, consent }) => isAccepted && consent === "wipe")?.ref;

@@ -95,6 +95,8 @@ export interface DiskInventory {
   readonly arrays: readonly MdArray[];
   /** Describes anything that could not be read. A decision that depends on it must refuse. */
   readonly unknown: readonly string[];
+  /** Set if the firmware hides disks. It names the setting and the fix. */
+  readonly hiddenDisks?: string;
 }
 
 export interface MdArray {
@@ -202,4 +204,5 @@ export type ListedDisk = Omit<Disk, "signatures">;
 /** A reduced disk inventory that lists the disks and what uses them, but not their contents. */
 export interface DisksInUseInventory<D extends ListedDisk = ListedDisk> {
   readonly disks: readonly D[];
+  readonly hiddenDisks?: string;
 }

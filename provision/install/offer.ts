@@ -30,7 +30,8 @@ export function listInstallOffers(input: InstallOfferInput, document?: Document)
   });
   const canMirror = disks.filter(({ ref, isAccepted }) => isAccepted && ref !== undefined).length > 1;
   const canEncrypt = input.tpm !== undefined && !hasErrors(lintSystemTpmBinding(input.tpm));
-  return { disks, canMirror, ...(canEncrypt && { canEncrypt }) };
+  const { hiddenDisks } = inventory;
+  return { disks, canMirror, ...(canEncrypt && { canEncrypt }), ...(hiddenDisks !== undefined && { hiddenDisks }) };
 }
 
 const listWipedDataDevices = ({ disks, luks, raid }: Document): readonly DeviceRef[] => [

@@ -163,7 +163,11 @@ function handleResponse(
   if (state.at === "key-sent") return sendInstallRequest(state.body);
   if (state.at !== "looking" || response.method !== "GET") return { state, lines: [] };
   const offers = response.json;
-  if (offers.disks.length === 0) return endDialogue("no disks found", NOTHING_CHANGED_MESSAGE);
+  if (offers.disks.length === 0)
+    return endDialogue(
+      `no disks found${offers.hiddenDisks === undefined ? "" : `: ${offers.hiddenDisks}`}`,
+      NOTHING_CHANGED_MESSAGE,
+    );
   return listDisks({ at: "disk", offers, page: 0, newKey: state.newKey });
 }
 

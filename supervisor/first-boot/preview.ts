@@ -43,7 +43,7 @@ export type FirstBootPlanner = (
   options?: PreviewOptions,
 ) => Promise<Omit<FirstBootPlan, "disks"> & Pick<Preview, "disks">>;
 
-interface Preview extends Pick<FirstBootPlan, "availableDisks" | "installHint" | "network"> {
+interface Preview extends Pick<FirstBootPlan, "availableDisks" | "hiddenDisks" | "installHint" | "network"> {
   readonly disks: readonly PlannedDisk[];
   readonly findings: readonly Finding[];
 }
@@ -78,9 +78,15 @@ function toFailedPreview(error: AppError): Preview {
 async function previewAvailableDisks(services: PreviewServices): Promise<Result<Preview, AppError>> {
   const offers = await createInstallPreflight(services).offers();
   if (!offers.ok) return offers;
-  const availableDisks = offers.value.disks;
+  const { disks: availableDisks, hiddenDisks } = offers.value;
   const installHint = suggestInstallLine(availableDisks);
-  return ok({ disks: [], findings: [], availableDisks, ...(installHint === undefined ? {} : { installHint }) });
+  return ok({
+    disks: [],
+    findings: [],
+    availableDisks,
+    ...(hiddenDisks === undefined ? {} : { hiddenDisks }),
+    ...(installHint === undefined ? {} : { installHint }),
+  });
 }
 
 async function previewInstall(

@@ -100,3 +100,10 @@ test("a library call that hangs or throws costs only its own field", async () =>
   ]);
   expect(report.memoryBytes).toBe(4096);
 });
+
+test('names "RAID On" if it hides an NVMe disk', async () => {
+  const host = createMachine();
+  host.put("/sys/bus/pci/drivers/ahci/0000:00:17.0/remapped_nvme", "1\n");
+  const { disks, problems } = await collectHardwareReport(host, LIBRARY);
+  expect([disks?.length, problems]).toEqual([1, [expect.stringMatching(/1 NVMe disk is hidden .*"RAID On".*AHCI/)]]);
+});

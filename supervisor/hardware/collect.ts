@@ -1,5 +1,6 @@
 /** Collects the hardware report. A source that fails or hangs costs only its own fields. */
 import type { HardwareInterface, HardwareProduct, HardwareReport } from "../../api/hardware.ts";
+import { readHiddenDisksNotice } from "../../disks/hidden.ts";
 import { describeExecFailure } from "../../disks/probe.ts";
 import { readBlockDeviceTree } from "../../disks/read-inventory.ts";
 import { type DmiProduct, dropPlaceholder, type SystemInformation } from "../../lib/core/hardware.ts";
@@ -108,7 +109,8 @@ async function readDisks(host: Host): Promise<Reading> {
   const disks = devices.value
     .filter(({ type, sizeBytes }) => type === "disk" && sizeBytes > 0)
     .map(({ path, sizeBytes, transport, model, serial }) => ({ path, sizeBytes, transport, model, serial }));
-  return { disks };
+  const problem = await readHiddenDisksNotice(host);
+  return { disks, ...(problem !== undefined && { problem }) };
 }
 
 async function readFirmwareFailures(host: Host): Promise<Reading> {
