@@ -9,7 +9,7 @@ import { DEFAULT_ROUTE_METRIC } from "../config/schema/links.ts";
 import { k0sUnitNameOf } from "../k0s/argv.ts";
 import { SYSTEMD_UNIT_DIRECTORY } from "../k0s/paths.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
-import { CONTAINER_NIC_NAME } from "../lib/core/hardware.ts";
+import { isContainerNicName } from "../lib/core/hardware.ts";
 
 export const NETWORKD_DIRECTORY = "/etc/systemd/network";
 /**
@@ -50,7 +50,7 @@ const pathOf = (id: string, suffix: string): string => `${NETWORKD_DIRECTORY}/${
 const matchNicSection = (id: string): Section => [
   "Match",
   isMacAddress(id) ? `PermanentMACAddress=${id}` : `Name=${id}`,
-  ...(id === CONTAINER_NIC_NAME ? [] : ["Kind=!*"]),
+  ...(isContainerNicName(id) ? [] : ["Kind=!*"]),
 ];
 
 /**

@@ -13,6 +13,9 @@ export interface Hardware {
  */
 export const CONTAINER_NIC_NAME = "host0";
 
+/** A container with more than one port calls the others `host1`, `host2` and so on. */
+export const isContainerNicName = (name: string): boolean => /^host\d$/.test(name);
+
 /** These are the placeholder values that vendors leave in DMI fields, and the runtime's own for a CPU. */
 const PLACEHOLDER = /^(|-|n\/a|none|unknown|default string|not specified|to be filled by o\.e\.m\.)$/i;
 

@@ -6,7 +6,7 @@ import type { Result } from "../../lib/core/result.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { isInAnyRange } from "../../config/ip.ts";
-import { CONTAINER_NIC_NAME } from "../../lib/core/hardware.ts";
+import { isContainerNicName } from "../../lib/core/hardware.ts";
 import { UPLINK_BRIDGE_GROUP } from "../../render/network.ts";
 
 /** The link group that 79-corium-bmc.network gives to the USB interface of a known BMC. */
@@ -135,7 +135,7 @@ export function parseIpLinks(json: string): Result<readonly NetworkLink[], AppEr
   if (!parsed.ok) return parsed;
   return ok(
     parsed.value.map((link): NetworkLink => {
-      const isContainerNic = link.ifname === CONTAINER_NIC_NAME && link.linkinfo?.info_kind === "veth";
+      const isContainerNic = isContainerNicName(link.ifname) && link.linkinfo?.info_kind === "veth";
       const kind = isContainerNic ? undefined : link.linkinfo?.info_kind;
       return {
         name: link.ifname,

@@ -1,10 +1,10 @@
 #!/bin/sh
 # This script is the first process of a container node. It does what the kernel and the initramfs do on a machine, and
 # then starts systemd. /run/container holds this file, the boot script of the initramfs, the list of persistent files
-# and the node's settings.
+# and the node's ports and settings.
 set -e
 PATH=/usr/sbin:/usr/bin
-# shellcheck disable=SC1091 # This file sets address, mac, gateway, dns, installation and simulator_speed.
+# shellcheck disable=SC1091 # This file sets tunnel_address, installation and simulator_speed.
 . /run/container/settings
 
 # replace_file PATH TEXT shows the node a different value without changing the value on the host.
@@ -44,12 +44,19 @@ use_cgroup_v1() {
   systemd_arguments="SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 systemd.unified_cgroup_hierarchy=0"
 }
 
-# shellcheck disable=SC2154 # The settings file sets these variables.
+# The node configures its ports with the image's own network file, which on a machine matches no veth device.
 configure_network() {
-  ip link set host0 address "$mac"
-  mkdir -p /run/systemd/network
-  printf '[Match]\nName=host0\n[Network]\nAddress=%s\nGateway=%s\nDNS=%s\nIPv6AcceptRA=no\nLLMNR=no\n' \
-    "$address" "$gateway" "$dns" >/run/systemd/network/70-container.network
+  while read -r port mac _; do ip link set "$port" address "$mac"; done </run/container/ports
+  network=/run/systemd/network
+  mkdir -p $network/80-corium-wired.network.d
+  printf '[Match]\nKind=\nName=host?\n' >$network/80-corium-wired.network.d/container.conf
+  # This file of systemd's would match first.
+  ln -s /dev/null $network/80-container-host0.network
+  [ -n "${tunnel_address:-}" ] || return 0
+  # Not every host has the dummy or the WireGuard driver.
+  ip tuntap add tun0 mode tun
+  ip address add "$tunnel_address" dev tun0
+  ip link set tun0 up
 }
 
 # The boot script expects to run without `set -e`, with busybox's tools, and with disks of its own to flush.
@@ -80,7 +87,7 @@ run_boot_script
 
 # The node shares the host's clock and has no disks to monitor and no watchdog.
 mkdir -p /run/systemd/timesync /run/systemd/system
-touch /run/systemd/timesync/synchronized
+[ -e /run/container/no-ntp ] || touch /run/systemd/timesync/synchronized
 for unit in corium-disk-care.timer corium-softdog.service; do ln -s /dev/null "/run/systemd/system/$unit"; done
 
 if [ -e /run/images.tar ]; then

@@ -5,9 +5,10 @@ import { createTestCctlUser, type TestCctlUser } from "../qemu/node.ts";
 import { checkInotifyLimit } from "./host-limits.ts";
 import { buildContainerNodeRootfs } from "./image.ts";
 import { chooseTestK0s, type TestK0sChoice } from "./k0s.ts";
-import { type BridgeNetwork, createBridgeNetwork } from "./network.ts";
+import { type BridgeNetwork, type BridgeNetworkOptions, createBridgeNetwork } from "./network.ts";
 import { type ContainerNode, createContainerNode } from "./node.ts";
 import { runProgramOrThrow } from "./process.ts";
+import type { ContainerTraits } from "./traits.ts";
 
 const out = join(import.meta.dir, "../../out");
 const ENROLL_TIMEOUT_MS = 180_000;
@@ -21,7 +22,7 @@ export interface ContainerLab {
   readonly network: BridgeNetwork;
   readonly operator: TestCctlUser;
   /** Creates a blank node at 10.0.2.NUMBER, with NUMBER from 10 to 99, and leaves it powered off. */
-  create(name: string, number: number): ContainerNode;
+  create(name: string, number: number, traits?: ContainerTraits): ContainerNode;
   /** Creates a node and powers it on. */
   boot(name: string, number: number): Promise<ContainerNode>;
   /** Claims the node with the code on its console, and gives it the document. cctl then knows it by its name. */
@@ -53,7 +54,7 @@ async function saveLogs(node: ContainerNode): Promise<void> {
   await Bun.write(join(logs, `${node.name}.journal.log`), stdout);
 }
 
-export interface ContainerLabOptions {
+export interface ContainerLabOptions extends Pick<BridgeNetworkOptions, "hasOwnDns"> {
   readonly simulatorSpeed?: number;
   /** The root filesystem of the nodes. Defaults to that of this source tree. */
   readonly nodeRoot?: string;
@@ -62,7 +63,7 @@ export interface ContainerLabOptions {
 }
 
 export async function createContainerTestLab(options: ContainerLabOptions = {}): Promise<ContainerLab> {
-  const { simulatorSpeed = SIMULATOR_SPEED } = options;
+  const { simulatorSpeed = SIMULATOR_SPEED, hasOwnDns = false } = options;
   const k0s = chooseTestK0s();
   checkInotifyLimit(MAX_TEST_NODES, k0s);
   const built = options.nodeRoot ?? process.env["CORIUM_CONTAINER_ROOT"] ?? (await buildContainerNodeRootfs(k0s));
@@ -71,7 +72,12 @@ export async function createContainerTestLab(options: ContainerLabOptions = {}):
   const root = join(directory, "root");
   await runProgramOrThrow(["cp", "-al", built, root]);
   const hasInternet = k0s.isReal && k0s.images === undefined;
-  const network = await createBridgeNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: false });
+  const network = await createBridgeNetwork({
+    log: join(directory, "network.log"),
+    hasInternet,
+    hasOwnDns,
+    isDetached: false,
+  });
   const cctl = options.cctl ?? join(root, "usr/bin/cctl");
   const operator = await createTestCctlUser({ command: [...network.enter, cctl] });
   const nodes = new Set<ContainerNode>();
@@ -84,9 +90,9 @@ export async function createContainerTestLab(options: ContainerLabOptions = {}):
     }
     await runProgramOrThrow(["rm", "-rf", node.directory]);
   };
-  const create = (name: string, number: number): ContainerNode => {
+  const create = (name: string, number: number, traits: ContainerTraits = {}): ContainerNode => {
     const paths = { directory: join(directory, name), root, images: k0s.images };
-    const node = createContainerNode({ name, number, ...paths, simulatorSpeed, network, isDetached: false });
+    const node = createContainerNode({ name, number, ...paths, simulatorSpeed, traits, network, isDetached: false });
     nodes.add(node);
     return node;
   };

@@ -1,19 +1,13 @@
 /** One node as a system container: the root image's contents under systemd-nspawn, with directories for its two partitions. */
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { copyFileSync, existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
 import { attachSerial, type SerialSession } from "../qemu/serial.ts";
 import { type GuestShell, addRunOrThrowMethod } from "../qemu/shell.ts";
 import { until } from "../until.ts";
-import {
-  formatTestNetworkIp,
-  BRIDGE_NAME,
-  DNS_SERVER,
-  CONTAINER_LAB_GATEWAY_ADDRESS,
-  type BridgeNetwork,
-} from "./network.ts";
+import { formatTestNetworkIp, type BridgeNetwork } from "./network.ts";
 import {
   readChildPids,
   killIfPresent,
@@ -22,9 +16,12 @@ import {
   runOnSandboxHost,
   startBackgroundProcess,
 } from "./process.ts";
+import { type ContainerTraits, listNodePorts, type NodePort, type SiteService } from "./traits.ts";
 
 const BOOT_TIMEOUT_MS = 120_000;
 const SHUTDOWN_TIMEOUT_MS = 240_000;
+const DHCP_PORT = 67;
+const DNS_PORT = 53;
 
 /** These capabilities would give a node access to the host's clock, kernel or hardware. */
 const DROPPED_CAPABILITIES = [
@@ -59,10 +56,15 @@ export interface ContainerNode {
   powerOff(): Promise<void>;
   /** Shuts down cleanly, and returns once the next boot's systemd runs. */
   reboot(): Promise<void>;
-  /** Changes `address` to 10.0.2.NUMBER. The node gets it at its next start, as it would get another DHCP lease. */
+  /** Changes `address` and its DHCP reservation to 10.0.2.NUMBER. The node gets it with its next lease. */
   setAddress(number: number): void;
-  /** Connects or disconnects the node's network link. */
+  /** Takes a service away until `provide`, also across boots. Withholding `ntp` takes effect at the next boot. */
+  withhold(service: SiteService): Promise<void>;
+  provide(service: SiteService): Promise<void>;
+  /** Provides or withholds the carrier. */
   setLink(isUp: boolean): Promise<void>;
+  /** Gives a node that has never started its document, as an installation would. */
+  placeDocument(document: string): void;
   /** Runs `k0s kubectl` on this node, and throws if it fails. */
   kubectl(args: readonly string[], stdin?: string): Promise<string>;
 }
@@ -77,11 +79,12 @@ export interface ContainerNodeOptions {
   readonly images?: string | undefined;
   /** The factor by which the k0s simulator shortens its waits. Defaults to 1. */
   readonly simulatorSpeed?: number;
+  readonly traits?: ContainerTraits;
   readonly network: BridgeNetwork;
   readonly isDetached: boolean;
 }
 
-function prepareDirectory({ directory, number, simulatorSpeed = 1 }: ContainerNodeOptions, mac: string): void {
+function prepareDirectory({ directory, number, simulatorSpeed = 1, traits }: ContainerNodeOptions): void {
   for (const name of ["var/lib/corium", "state", "boot"]) mkdirSync(join(directory, name), { recursive: true });
   const boot = join(directory, "boot");
   copyFileSync(join(import.meta.dir, "init.sh"), join(boot, "init"));
@@ -89,26 +92,37 @@ function prepareDirectory({ directory, number, simulatorSpeed = 1 }: ContainerNo
   writeFileSync(join(boot, "kept"), `${PERSISTENT_ETC_PATHS.join("\n")}\n`);
   const installation = randomUUID().replaceAll("-", "");
   const settings = {
-    address: `${formatTestNetworkIp(number)}/24`,
-    mac,
-    gateway: CONTAINER_LAB_GATEWAY_ADDRESS,
-    dns: DNS_SERVER,
+    tunnel_address: traits?.hasTunnel === true ? `10.8.0.${number}/24` : "",
     installation,
     simulator_speed: simulatorSpeed,
   };
   const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
   writeFileSync(join(boot, "settings"), lines.join(""));
-  writeFileSync(join(directory, "machine"), `node${number}`);
 }
 
-function nspawnArguments({ directory, number, root, images }: ContainerNodeOptions): readonly string[] {
+/** run-node.sh and init.sh read this file at every boot. Only the first port can lack its carrier. */
+function writePortsFile(directory: string, ports: readonly NodePort[], hasCarrier: boolean): void {
+  const lines = ports.map(
+    ({ name, mac, peer, segment }, index) =>
+      `${name} ${mac} ${peer} ${segment.bridge} ${hasCarrier || index > 0 ? "up" : "down"}\n`,
+  );
+  const path = join(directory, "boot/ports");
+  writeFileSync(`${path}.new`, lines.join(""));
+  renameSync(`${path}.new`, path);
+}
+
+function nspawnArguments(
+  { directory, number, root, images }: ContainerNodeOptions,
+  ports: readonly NodePort[],
+): readonly string[] {
   const escaped = (path: string): string => path.replaceAll(/[\\:]/g, "\\$&");
   return [
     `--directory=${root}`,
     "--read-only",
     `--machine=node${number}`,
     "--hostname=localhost",
-    `--network-bridge=${BRIDGE_NAME}`,
+    // With --network-bridge, the ports would have a carrier before run-node.sh could withhold it.
+    ...ports.map(({ name, peer }) => `--network-veth-extra=${peer}:${name}`),
     `--bind=${escaped(directory)}/var:/var`,
     `--bind=${escaped(directory)}/state:/var/lib/corium`,
     `--bind-ro=${escaped(directory)}/boot:/run/container`,
@@ -146,8 +160,11 @@ export async function cutContainerPower(directory: string, launcherPid: () => nu
 /** Creates a node that is powered off. */
 export function createContainerNode(options: ContainerNodeOptions): ContainerNode {
   const { name, number, directory, network } = options;
-  const mac = `02:00:00:00:00:${number}`;
-  prepareDirectory(options, mac);
+  const ports = listNodePorts(number, options.traits ?? {});
+  const [{ mac, peer }] = ports;
+  prepareDirectory(options);
+  writePortsFile(directory, ports, true);
+  for (const port of ports) network.reserve(port.mac, `${port.segment.prefix}.${number}`);
   const consoleLog = join(directory, "console.log");
   let address = formatTestNetworkIp(number);
   let launcher: Bun.Subprocess | undefined;
@@ -182,6 +199,22 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
   const waitUntilOff = async (): Promise<void> => {
     await until(`${name} to power off`, async () => launcherPid() === undefined, { limitMs: SHUTDOWN_TIMEOUT_MS });
   };
+  const setAvailable: Readonly<Record<SiteService, (isAvailable: boolean) => Promise<void>>> = {
+    carrier: async (isUp) => {
+      writePortsFile(directory, ports, isUp);
+      if (initPid() !== undefined)
+        await runProgramOrThrow([...network.enter, "ip", "link", "set", peer, isUp ? "up" : "down"]);
+    },
+    dhcp: (isAvailable) => network.setBlocked(mac, DHCP_PORT, !isAvailable),
+    dns: (isAvailable) => network.setBlocked(mac, DNS_PORT, !isAvailable),
+    // A container has no clock of its own, so only the file with which timesyncd reports a response comes late.
+    ntp: async (isAvailable) => {
+      const marker = join(directory, "boot/no-ntp");
+      if (!isAvailable) return writeFileSync(marker, "");
+      rmSync(marker, { force: true });
+      if (initPid() !== undefined) await shell.must("touch /run/systemd/timesync/synchronized");
+    },
+  };
   return {
     name,
     get address() {
@@ -189,8 +222,7 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
     },
     setAddress: (next) => {
       address = formatTestNetworkIp(next);
-      const path = join(directory, "boot/settings");
-      writeFileSync(path, readFileOrEmpty(path).replace(/^address=.*/m, `address=${address}/24`));
+      network.reserve(mac, address);
     },
     mac,
     directory,
@@ -204,7 +236,12 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
     start: async () => {
       if (launcherPid() !== undefined) throw new Error(`${name} is already running`);
       const offset = Bun.file(consoleLog).size;
-      const argv = [...network.enter, join(import.meta.dir, "run-node.sh"), directory, ...nspawnArguments(options)];
+      const argv = [
+        ...network.enter,
+        join(import.meta.dir, "run-node.sh"),
+        directory,
+        ...nspawnArguments(options, ports),
+      ];
       launcher = startBackgroundProcess(argv, consoleLog, options.isDetached);
       const follow = ["--follow", `--pid=${launcher.pid}`, `--bytes=+${offset + 1}`, consoleLog];
       serial = attachSerial(spawn("tail", follow, { stdio: ["ignore", "pipe", "ignore"] }).stdout, name);
@@ -221,8 +258,12 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
       await until(`${name} to shut down`, async () => initPid() !== before, { limitMs: SHUTDOWN_TIMEOUT_MS });
       await waitReady(BOOT_TIMEOUT_MS);
     },
-    setLink: async (isUp) => {
-      await runProgramOrThrow([...network.enter, "ip", "link", "set", `vb-node${number}`, isUp ? "up" : "down"]);
+    withhold: (service) => setAvailable[service](false),
+    provide: (service) => setAvailable[service](true),
+    setLink: setAvailable.carrier,
+    placeDocument: (document) => {
+      mkdirSync(join(directory, "state/etc/corium"), { recursive: true });
+      writeFileSync(join(directory, "state/etc/corium/config.yaml"), document, { mode: 0o600 });
     },
     kubectl: async (args, stdin) => await runProgramOrThrow(inside(["k0s", "kubectl", ...args]), 180_000, stdin),
   };

@@ -61,7 +61,19 @@ create_cgroups() {
 if is_cgroup_v2; then "$(dirname "$0")/delegate-cgroup.sh" "$parents"; fi
 
 # Open sockets keep a network namespace alive after its processes exit, and the kernel keeps answering ARP in it.
-unplug() { ip link delete "vb-$(cat "$node/machine")" 2>/dev/null || true; }
+unplug() {
+  while read -r _ _ peer _; do ip link delete "$peer" 2>/dev/null || true; done <"$node/boot/ports"
+}
+
+# plug PID connects each port to its bridge, as soon as the systemd-nspawn below this process has created it.
+plug() {
+  while read -r _ _ peer bridge state; do
+    until ip link set "$peer" master "$bridge" "$state" 2>/dev/null; do
+      kill -0 "$1" 2>/dev/null || return 0
+      sleep 0.05
+    done
+  done <"$node/boot/ports"
+}
 
 # systemd-nspawn exits with this status when the container reboots.
 reboot_status=133
@@ -82,6 +94,7 @@ while [ "$status" = "$reboot_status" ]; do
       [ ! -e "$NODE/var.img" ] || mount -o loop,noatime "$NODE/var.img" "$NODE/var"
       SYSTEMD_NSPAWN_LOCK=0 exec systemd-nspawn "$@"' sh "$@" </dev/null &
   echo $! >"$node/boot.pid"
+  plug $!
   status=0
   wait $! || status=$?
   unplug

@@ -1,6 +1,7 @@
 /** The cases for `--move`. They need the controllers c1, c2 and c3 with a virtual IP, and the worker w1. */
 import { expect } from "bun:test";
-import { CONTAINER_LAB_GATEWAY_ADDRESS, DNS_SERVER, formatTestNetworkIp } from "../../../sandbox/container/network.ts";
+import { DNS_SERVER } from "../../../sandbox/container/dhcp.ts";
+import { CONTAINER_LAB_GATEWAY_ADDRESS, formatTestNetworkIp } from "../../../sandbox/container/network.ts";
 import { expectApplyChangesNothing, expectNothingPending, expectOneCluster } from "../cluster-file/checks.ts";
 import type { LifeSite } from "./site.ts";
 
