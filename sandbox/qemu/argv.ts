@@ -63,7 +63,7 @@ export function buildDiskDeviceProperties(
     case "nvme":
       return { driver: "nvme", ...common, ...port };
     case "scsi":
-      return { driver: "scsi-hd", ...common, bus: "scsi0.0" };
+      return { driver: "scsi-hd", ...common, bus: "scsi0.0", ...(disk.wwn === undefined ? {} : { wwn: disk.wwn }) };
   }
 }
 
@@ -118,7 +118,7 @@ function diskArguments(disk: VmDiskOptions, index: number, path: string): string
       `driver=blklogwrites,node-name=log${index},file=img${index},log=logfile${index},log-sector-size=512,discard=unmap`,
     );
   }
-  argv.push("-device", deviceArgument(buildDiskDeviceProperties(disk, index)));
+  if (disk.isLate !== true) argv.push("-device", deviceArgument(buildDiskDeviceProperties(disk, index)));
   return argv;
 }
 
@@ -149,6 +149,15 @@ function networkArguments(options: VmOptions, resources: QemuHostPathsAndAccel):
   for (const [index, mac] of (options.extraNicMacs ?? []).entries()) {
     argv.push("-netdev", `hubport,id=hub${index},hubid=0`);
     argv.push("-device", `virtio-net-pci,netdev=hub${index},id=card${index},romfile=,mac=${mac}`);
+  }
+  if (options.hasSecondNetwork === true) {
+    argv.push("-netdev", "user,id=second,net=10.0.3.0/24,ipv6=off");
+    argv.push("-device", "virtio-net-pci,netdev=second,id=second-nic,romfile=,mac=52:54:00:00:03:01");
+  }
+  if (options.hasBmc === true) {
+    // A restricted network announces no gateway.
+    argv.push("-netdev", "user,id=bmc,net=169.254.1.0/24,ipv6=off,restrict=on");
+    argv.push("-device", "qemu-xhci,id=bmc-usb", "-device", "usb-net,bus=bmc-usb.0,netdev=bmc,mac=52:54:00:00:0b:01");
   }
   return argv;
 }

@@ -2,6 +2,8 @@
  * An NTP server (SNTP, RFC 5905 section 14) on the host, which guests reach at 10.0.2.2. Without it, an offline guest
  * waits out a two-minute grace period before it trusts its clock.
  */
+import { createSocket } from "node:dgram";
+
 const PORT = 123;
 const PACKET_BYTES = 48;
 /** Seconds from 1900, where NTP begins, to 1970. */
@@ -42,19 +44,16 @@ export function buildNtpResponse(request: Uint8Array, nowMs: number): Uint8Array
  * then serves the guests.
  */
 export async function startNtpServer(hostname = "127.0.0.1"): Promise<TestNtpServer | undefined> {
-  try {
-    const socket = await Bun.udpSocket({
-      hostname,
-      port: PORT,
-      socket: {
-        data: (server, data, port, address) => {
-          const response = buildNtpResponse(data, Date.now());
-          if (response !== undefined) server.send(response, port, address);
-        },
-      },
-    });
-    return { close: () => socket.close() };
-  } catch {
-    return undefined;
-  }
+  // Test files that run side by side share the port, so that none depends on a server that another one closes.
+  const socket = createSocket({ type: "udp4", reusePort: true });
+  socket.on("message", (data, { port, address }) => {
+    const response = buildNtpResponse(data, Date.now());
+    if (response !== undefined) socket.send(response, port, address);
+  });
+  const bound = Promise.withResolvers<boolean>();
+  socket.on("error", () => bound.resolve(false));
+  socket.bind(PORT, hostname, () => bound.resolve(true));
+  if (await bound.promise) return { close: () => void socket.close() };
+  socket.close();
+  return undefined;
 }

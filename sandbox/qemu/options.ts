@@ -16,6 +16,10 @@ export interface VmDiskOptions {
    * unplugged.
    */
   readonly isPullable?: boolean;
+  /** Leaves the disk out until `vm.plug`, like one that spins up late. It must be a SCSI disk, or pullable. */
+  readonly isLate?: boolean;
+  /** The WWN of a SCSI disk, such as `0x5000000000000001`. Several disks may have the same one. */
+  readonly wwn?: string;
   readonly bootIndex?: number;
   readonly isReadOnly?: boolean;
   /** The path of a dm-log-writes log that records every write and flush, so that tests can replay power losses. */
@@ -42,7 +46,34 @@ export interface BootMediaOptions {
   readonly bootIndex?: number;
 }
 
-export interface VmOptions {
+export interface LateCarrier {
+  /** The delay. It starts at every boot when Linux sets the link up, so a slow emulator cannot hide it. */
+  readonly seconds: number;
+  /**
+   * Also holds the delay back until the console shows this text, because an emulated program can take longer to start
+   * than the delay lasts. A boot that does not print the text within 40 s goes on without it.
+   */
+  readonly after?: RegExp;
+}
+
+/** The ways in which a VM can differ from QEMU's ideal machine. `VmDiskOptions` and `Vm` have those of its disks. */
+export interface VmTraits {
+  /** Delays the carrier of the first network interface. Firmware that boots from the network has a carrier at once. */
+  readonly lateCarrier?: LateCarrier;
+  /** Adds a port with a carrier on 10.0.3.0/24, where DHCP offers 10.0.3.15 and a default route. */
+  readonly hasSecondNetwork?: boolean;
+  /** Adds a USB network interface, on which a BMC leases 169.254.1.15 without a gateway. */
+  readonly hasBmc?: boolean;
+  /**
+   * The time of the real-time clock at power-on in UTC, such as `2019-03-01T00:00:00`. Defaults to now. A reboot keeps
+   * the time that the guest has set.
+   */
+  readonly clock?: string;
+  /** Resets the UEFI variables, and with them the boot entries, at every power-on. */
+  readonly losesBootEntries?: boolean;
+}
+
+export interface VmOptions extends VmTraits {
   /** The name used for the VM's logs in out/vm-logs. */
   readonly name: string;
   /** Default amd64. */
@@ -108,8 +139,6 @@ export interface VmOptions {
   readonly shell?: boolean;
   /** Makes QEMU exit when the guest reboots, which `vm.waitExit` can wait for. */
   readonly isRebootExit?: boolean;
-  /** The initial time of the real-time clock in UTC, such as `2019-03-01T00:00:00`. Defaults to now. */
-  readonly clock?: string;
   /** The path of a pcap file that records the first network interface's traffic. */
   readonly capture?: string;
   /** Extra SMBIOS OEM strings, used to pass systemd credentials. */

@@ -22,6 +22,8 @@ export interface QemuLaunchOptions {
   readonly isDetached?: boolean;
   /** Called right after QEMU is spawned, before any waiting. */
   readonly onStarted?: (pid: number) => void;
+  /** Called before the guest runs its first instruction. */
+  readonly onPaused?: (qmp: QmpClient, console: SerialSession) => void;
   /** Called once if QEMU crashes or corrupts the guest by its own fault. QEMU is killed at that point. */
   readonly onBroken?: () => void;
 }
@@ -102,6 +104,7 @@ export async function launchQemu(options: QemuLaunchOptions): Promise<QemuProces
         ? attachSerial(await connectUnix(join(directory, "tty1")), `${name} (ttyS1)`)
         : undefined;
     // QEMU was started with -S.
+    options.onPaused?.(qmp, console);
     await qmp.execute("cont");
     return {
       pid: child.pid,

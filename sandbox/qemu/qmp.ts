@@ -13,7 +13,10 @@ export interface QmpClient {
    */
   monitor(line: string, timeoutMs?: number): Promise<string>;
   waitEvent(matches: (event: QmpEvent) => boolean, timeoutMs: number): Promise<QmpEvent>;
+  /** Calls the listener for every event from now on. */
+  onEvent(listener: (event: QmpEvent) => void): void;
   events(): readonly QmpEvent[];
+  isClosed(): boolean;
   close(): void;
 }
 
@@ -92,7 +95,9 @@ export async function openQmp(socket: Socket): Promise<QmpClient> {
   await execute("qmp_capabilities");
   return {
     execute,
+    onEvent: (listener) => void watchers.add(listener),
     events: () => seen,
+    isClosed: () => isClosed,
     monitor: async (line, timeoutMs = 120_000) => {
       const text = String(await execute("human-monitor-command", { "command-line": line }, timeoutMs)).trim();
       if (/^error/i.test(text)) throw new Error(`qemu monitor: ${line}: ${text}`);

@@ -7,12 +7,15 @@ import { ARCHITECTURES } from "../../lib/core/architecture.ts";
 import { chooseAcceleratorFor } from "./accel.ts";
 import { buildDiskDeviceProperties, qemuDiskDeviceId, buildQemuArgv } from "./argv.ts";
 import { QEMU_BOARDS } from "./boards.ts";
+import { type DiskFault, injectDiskFault } from "./disk-faults.ts";
+import { delayCarrier } from "./late-carrier.ts";
 import type { VmDiskOptions, VmOptions } from "./options.ts";
 import { launchQemu } from "./qemu.ts";
 import type { QmpClient } from "./qmp.ts";
 import { EMULATOR_FAULT_MESSAGE, type SerialSession } from "./serial.ts";
 import { attachGuestShell, type GuestShell } from "./shell.ts";
 import { startSoftwareTpm } from "./tpm.ts";
+import { getDefaultVmTraits } from "./traits.ts";
 
 export interface Vm {
   readonly name: string;
@@ -31,8 +34,10 @@ export interface Vm {
   writeCount(serial: string): Promise<number>;
   /** Hot-unplugs the disk and waits until the guest has released it. */
   pull(serial: string): Promise<void>;
-  /** Plugs an unplugged disk in again, with its data intact. */
+  /** Plugs in a late disk, or an unplugged one with its data intact. */
   plug(serial: string): Promise<void>;
+  /** Makes every further request to the disk fail or hang, until the VM stops. */
+  breakDisk(serial: string, fault: DiskFault): Promise<void>;
   setLink(isUp: boolean, card?: "nic0" | "nic1" | `card${number}`): Promise<void>;
   /** Presses the reset button. */
   reset(): Promise<void>;
@@ -65,7 +70,8 @@ export async function withVm<T>(options: VmOptions, use: (vm: Vm) => Promise<T>)
   }
 }
 
-export async function startVm(options: VmOptions): Promise<Vm> {
+export async function startVm(given: VmOptions): Promise<Vm> {
+  const options = { ...getDefaultVmTraits(), ...given };
   const { accel } = await chooseAcceleratorFor(options.architecture ?? "amd64");
   const directory = mkdtempSync(join(tmpdir(), "corium-vm-"));
   mkdirSync(VM_LOG_DIRECTORY, { recursive: true });
@@ -97,6 +103,7 @@ export async function startVm(options: VmOptions): Promise<Vm> {
     accel,
     hasShell: options.shell !== false,
     tpm,
+    onPaused: (qmp, console) => delayCarrier(options, qmp, console),
     onBroken: () => void process.stderr.write(`${options.name}: ${EMULATOR_FAULT_MESSAGE}\n`),
   }).catch((error: unknown) => {
     rmSync(directory, { recursive: true, force: true });
@@ -152,6 +159,7 @@ export async function startVm(options: VmOptions): Promise<Vm> {
       const [disk, index] = withDisk(serial);
       await qmp.execute("device_add", buildDiskDeviceProperties(disk, index));
     },
+    breakDisk: (serial, fault) => injectDiskFault(qmp, ...withDisk(serial), fault),
     setLink: async (isUp, card = "nic0") => {
       await qmp.execute("set_link", { name: card, up: isUp });
     },
@@ -225,7 +233,7 @@ export function prepareFirmware(
   const pathOf = (part: "CODE" | "VARS"): string =>
     `${QEMU_BOARDS[architecture].firmwarePrefixOf(part)}${options.hasSecureBoot === true ? ".ms" : ""}.fd`;
   const firmwareVars = options.firmwareVars ?? join(directory, "vars.fd");
-  if (!existsSync(firmwareVars)) copyFileSync(pathOf("VARS"), firmwareVars);
+  if (options.losesBootEntries === true || !existsSync(firmwareVars)) copyFileSync(pathOf("VARS"), firmwareVars);
   return { firmwareCode: pathOf("CODE"), firmwareVars };
 }
 

@@ -2,6 +2,7 @@
  * A minimal guest of Debian's kernel and busybox, for testing the harness without the Corium image. It boots in
  * seconds, prints `mini guest ready` on ttyS0, and has a root shell on ttyS1.
  */
+import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { basename, join } from "node:path";
@@ -13,10 +14,8 @@ export interface MiniGuest {
   readonly append: string;
 }
 
-const CACHE = join(import.meta.dir, "../../../out/cache/mini-guest");
-
 /** These are loaded with their dependencies. Modules that are missing from the package are built into the kernel. */
-const MODULES = ["virtio_pci", "virtio_blk", "virtio_scsi", "sd_mod", "nvme", "virtio_net"];
+const MODULES = ["virtio_pci", "virtio_blk", "virtio_scsi", "sd_mod", "nvme", "virtio_net", "efivarfs"];
 
 const INIT = `#!/bin/busybox sh
 /bin/busybox --install -s /bin
@@ -28,6 +27,9 @@ setsid sh -c 'stty raw -echo </dev/ttyS1; while IFS= read -r line; do eval "$lin
 echo "mini guest ready"
 exec setsid sh -c 'exec </dev/ttyS0 >/dev/ttyS0 2>&1; while read -r line; do echo "you said $line"; done; sleep 99999'
 `;
+
+const CACHE_KEY = createHash("sha256").update(`${MODULES.join()}${INIT}`).digest("hex").slice(0, 12);
+const CACHE = join(import.meta.dir, `../../../out/cache/mini-guest-${CACHE_KEY}`);
 
 export async function getMiniGuest(): Promise<MiniGuest> {
   const guest = {
