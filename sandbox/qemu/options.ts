@@ -69,6 +69,8 @@ export interface VmTraits {
    * the time that the guest has set.
    */
   readonly clock?: string;
+  /** Lets the guest's default NTP servers respond, as on a site with internet access. No other name resolves. */
+  readonly hasNtpPool?: boolean;
   /** Resets the UEFI variables, and with them the boot entries, at every power-on. */
   readonly losesBootEntries?: boolean;
 }

@@ -12,7 +12,11 @@ const READY_FOR_NETWORK_PATTERN = /^address: |corium: configuring the network/m;
 /** Returns a carrier that comes this long after Corium is ready to use it. */
 export const carrierLateBy = (seconds: number): LateCarrier => ({ seconds, after: READY_FOR_NETWORK_PATTERN });
 
-export const ORDINARY_MINI_PC: VmTraits = { lateCarrier: carrierLateBy(5), clock: DEAD_BATTERY_CLOCK };
+export const ORDINARY_MINI_PC: VmTraits = {
+  lateCarrier: carrierLateBy(5),
+  clock: DEAD_BATTERY_CLOCK,
+  hasNtpPool: true,
+};
 
 let defaultTraits: VmTraits = {};
 

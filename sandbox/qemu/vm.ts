@@ -9,6 +9,7 @@ import { buildDiskDeviceProperties, qemuDiskDeviceId, buildQemuArgv } from "./ar
 import { QEMU_BOARDS } from "./boards.ts";
 import { type DiskFault, injectDiskFault } from "./disk-faults.ts";
 import { delayCarrier } from "./late-carrier.ts";
+import { startNtpPool } from "./ntp-pool.ts";
 import type { VmDiskOptions, VmOptions } from "./options.ts";
 import { launchQemu } from "./qemu.ts";
 import type { QmpClient } from "./qmp.ts";
@@ -95,9 +96,10 @@ export async function startVm(given: VmOptions): Promise<Vm> {
     ...firmware,
     ...(tpm === undefined ? {} : { tpmSocket: tpm.socket }),
   });
+  const ntpPool = options.hasNtpPool === true ? await startNtpPool(directory) : undefined;
   const qemu = await launchQemu({
     name: options.name,
-    argv: [...(options.tap?.enter ?? []), ...argv],
+    argv: [...(options.tap?.enter ?? []), ...(ntpPool?.enter ?? []), ...argv],
     directory,
     log: `${logBase}.qemu.log`,
     accel,
@@ -106,9 +108,11 @@ export async function startVm(given: VmOptions): Promise<Vm> {
     onPaused: (qmp, console) => delayCarrier(options, qmp, console),
     onBroken: () => void process.stderr.write(`${options.name}: ${EMULATOR_FAULT_MESSAGE}\n`),
   }).catch((error: unknown) => {
+    ntpPool?.close();
     rmSync(directory, { recursive: true, force: true });
     throw error;
   });
+  void qemu.exited.then(() => ntpPool?.close());
   const { qmp, console } = qemu;
   const shell = qemu.shell === undefined ? undefined : attachGuestShell(qemu.shell, options.name);
 

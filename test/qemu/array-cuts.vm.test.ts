@@ -14,6 +14,9 @@ import { createSystemDiskOverlay } from "./harness/installed.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { findFreePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 /** This timeout only catches hangs. */
 const LIMIT_MS = 1_000_000;

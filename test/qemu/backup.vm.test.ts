@@ -12,6 +12,9 @@ import { createQcow2Image } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { enableSimulatorFault } from "./harness/inside.ts";
 import { openSingleVmNode } from "./harness/one-node.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-backup-"));

@@ -11,6 +11,9 @@ import { QEMU_HOST_ADDRESS } from "../../sandbox/qemu/options.ts";
 import { readTestImageMetadata, prepareDirectLiveBoot, getTestImage } from "./harness/image.ts";
 import type { VmOptions } from "../../sandbox/qemu/options.ts";
 import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 const image = await getTestImage();
 const facts = readTestImageMetadata(image);

@@ -13,6 +13,9 @@ import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { PROMPT_READ_PAUSE_MS, bootRescueMenu, createConsoleTypist } from "./harness/typist.ts";
 import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-console-"));

@@ -10,6 +10,9 @@ import { BOOT_TIMEOUT_MS, LOCKED_MENU_PATTERN, createEncryptedVmNode } from "./h
 import { buildTestRelease } from "./harness/releases.ts";
 import { createConsoleTypist } from "./harness/typist.ts";
 import { UPGRADE_TIMEOUT_MS } from "./harness/upgraded-node.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 const planted = (place: string): string => `planted-in-${place}-7f3a91c2`;
 const DOCUMENT = `# ${planted("the-document")}

@@ -10,6 +10,9 @@ import { join } from "node:path";
 import { getTestImage } from "./harness/image.ts";
 import { createMirroredSystemOverlays } from "./harness/installed.ts";
 import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-mirror-"));

@@ -8,14 +8,17 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CLAIM_LINE_PATTERN, cctlPath } from "../../sandbox/qemu/node.ts";
-import { type Vm, startVm } from "../../sandbox/qemu/vm.ts";
+import type { Vm } from "../../sandbox/qemu/vm.ts";
 import { createTestLan } from "../netboot/lan.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { parseBlockCommands, readGuideCodeBlocks } from "../support/guides.ts";
 import { createRawImage, hashDiskImage, makeFilesystemInPartition } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { runOnLaptop } from "./harness/laptop.ts";
-import { waitForNetbootServer } from "./harness/netboot-server.ts";
+import { powerOnBlankMachine } from "./harness/netboot-server.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 setDefaultTimeout(3_000_000);
 const REBOOT_TIMEOUT_MS = 1_200_000;
@@ -57,17 +60,7 @@ function findVm(name: keyof typeof MACS): Vm {
 }
 
 async function powerOn(name: keyof typeof MACS, firmware: "bios" | "ovmf", path?: string): Promise<Vm> {
-  await waitForNetbootServer(lan);
-  const vm = await startVm({
-    name: `netboot-${name}`,
-    firmware,
-    mac: MACS[name],
-    memoryMiB: 2048,
-    disks: [{ serial: "system", bus: "nvme", bootIndex: 1, ...(path === undefined ? { sizeMiB: 8192 } : { path }) }],
-    tap: { ...(await lan.addTap()), hasIpxeRom: firmware === "bios" },
-    // This makes SeaBIOS copy its screen to the serial port.
-    extraArgs: ["-machine", "graphics=off"],
-  });
+  const vm = await powerOnBlankMachine(lan, { name: `netboot-${name}`, firmware, mac: MACS[name] }, path);
   vms.push(vm);
   return vm;
 }

@@ -15,6 +15,9 @@ import { prepareEarlierRelease } from "./harness/released-image.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 import { createReplaceableCctl } from "./harness/replaceable-cctl.ts";
 import { UPGRADE_TIMEOUT_MS, createUpgradeDataDisks, wrapUpgradeTestNode } from "./harness/upgraded-node.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 const PARITY_SERIALS = ["parity-a", "parity-b", "parity-c"];
 const PARITY_DEVICES = JSON.stringify(PARITY_SERIALS.map((serial) => ({ serial })));

@@ -13,6 +13,9 @@ import { ensureDevelopmentSigner } from "../../iso/build/signing.ts";
 import { version as THIS_VERSION } from "../../lib/core/version.ts";
 import { buildTestRelease, buildStubBundle, NEXT_RELEASE_EDITS, NEXT_RELEASE_MARKER } from "./harness/releases.ts";
 import { openUpgradeTestNode, UPGRADE_TIMEOUT_MS, SYSCTL_FILE_PATH } from "./harness/upgraded-node.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 setDefaultTimeout(UPGRADE_TIMEOUT_MS);
 

@@ -7,6 +7,9 @@ import { createTestSequence } from "../support/sequence.ts";
 import { getTestImage } from "./harness/image.ts";
 import { startNutServer } from "./harness/nut-server.ts";
 import { openSingleVmNode } from "./harness/one-node.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 const TIMEOUT_MS = 600_000;
 const PASSWORD = "pa$$w0rd-7f3a";

@@ -12,6 +12,9 @@ import { buildTestRelease } from "./harness/releases.ts";
 import { type TamperedDisk, copyDiskForTampering } from "./harness/tampered-disk.ts";
 import { createConsoleTypist } from "./harness/typist.ts";
 import { UPGRADE_TIMEOUT_MS } from "./harness/upgraded-node.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 const DOCUMENT = `role: single
 cluster: { name: ship }

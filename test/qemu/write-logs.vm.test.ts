@@ -24,6 +24,9 @@ import { getTestImage } from "./harness/image.ts";
 import { getInstallationWriteLogs } from "./harness/installed.ts";
 import { choosePowerLossPoints, createGptWritePredicate, ReplayedImage } from "./harness/replayed-image.ts";
 import { readWriteLog } from "./harness/write-log.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 const SEED = testSeed(20261130);
 const CUTS = 300;

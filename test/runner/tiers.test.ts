@@ -26,6 +26,11 @@ test("every file of the release tier exists, and the manual says what it covers"
   for (const path of RELEASE_TEST_PATHS) expect(manual).toContain(`| \`${/^test\/([^.]+)/.exec(path)?.[1]}\``);
 });
 
+test("the main job and the VM files of the release tier run on an ordinary mini PC", () => {
+  for (const path of [MAIN_JOB_TEST_PATH, ...RELEASE_TEST_PATHS.filter((each) => each.endsWith(".vm.test.ts"))])
+    expect(read(path), path).toContain("\nsetDefaultVmTraits(ORDINARY_MINI_PC);\n");
+});
+
 test.each([1, 2, 7, 1000])("%d shards hold every file exactly once", (count) => {
   const shards = Array.from({ length: count }, (_, index) => selectShard(all, { number: index + 1, count }));
   expect(pathsOf(shards.flat())).toEqual(pathsOf(all));

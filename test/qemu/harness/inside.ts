@@ -1,5 +1,6 @@
 /** Inspects a node from inside through the test image's root shell: its persistent state, and when that was written. */
 import type { GuestShell } from "../../../sandbox/qemu/shell.ts";
+import { getDefaultVmTraits } from "../../../sandbox/qemu/traits.ts";
 
 /**
  * Lists every file and directory that an apply could touch, with type, mode, size and timestamps. A file that was
@@ -73,14 +74,18 @@ BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file /
   return JSON.parse(text) as NodeDatabaseRows;
 }
 
+const SYNCHRONIZED_FLAG = "/run/systemd/timesync/synchronized";
+
 /**
- * Marks the clock as synchronized, as if an NTP server had responded (systemd-timesyncd(8)). Test VMs have no NTP
- * server, so each first boot would otherwise wait two minutes before it changes anything.
+ * Marks the clock as synchronized, as if an NTP server had responded (systemd-timesyncd(8)). Most test VMs have no NTP
+ * server, so each first boot would otherwise wait two minutes before it changes anything. If the file's VMs have one,
+ * this waits for its response instead.
  */
 export const markClockSynchronized = (shell: GuestShell): Promise<string> =>
   shell.must(
-    `until systemctl is-active -q systemd-timesyncd; do sleep 0.2; done
-     touch /run/systemd/timesync/synchronized`,
+    getDefaultVmTraits().hasNtpPool === true
+      ? `until [ -e ${SYNCHRONIZED_FLAG} ]; do sleep 1; done`
+      : `until systemctl is-active -q systemd-timesyncd; do sleep 0.2; done; touch ${SYNCHRONIZED_FLAG}`,
     300_000,
   );
 

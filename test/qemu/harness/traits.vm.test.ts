@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { QEMU_HOST_ADDRESS, type VmOptions } from "../../../sandbox/qemu/options.ts";
-import { DEAD_BATTERY_CLOCK, FUTURE_CLOCK } from "../../../sandbox/qemu/traits.ts";
+import { FUTURE_CLOCK, ORDINARY_MINI_PC } from "../../../sandbox/qemu/traits.ts";
 import { type Vm, withVm } from "../../../sandbox/qemu/vm.ts";
 import { startTestHttpServer } from "./http.ts";
 import { getMiniGuest } from "./mini-guest.ts";
@@ -38,13 +38,16 @@ async function expectLateCarrier({ console, shell }: Vm): Promise<void> {
 
 test("a second network is up at once, the carrier is late at every boot, and only a power loss resets the clock", () =>
   withGuest(
-    { name: "traits-network", lateCarrier: LATE_CARRIER, hasSecondNetwork: true, clock: DEAD_BATTERY_CLOCK },
+    { ...ORDINARY_MINI_PC, name: "traits-network", lateCarrier: LATE_CARRIER, hasSecondNetwork: true },
     async (vm) => {
       const lease = await vm.shell.must(`printf '#!/bin/sh\\necho $ip $router' >/run/hook; chmod +x /run/hook
       ip link set eth1 up; udhcpc -i eth1 -q -s /run/hook`);
       expect(lease).toContain("10.0.3.15 10.0.3.2");
       await expectLateCarrier(vm);
       expect(await vm.shell.must("date +%Y")).toBe("2010");
+      expect(await vm.shell.must("nslookup -type=a 0.debian.pool.ntp.org 10.0.2.3")).toContain(
+        `Address: ${QEMU_HOST_ADDRESS}`,
+      );
       await vm.shell.must("date -s '2020-06-01 00:00' && hwclock -w");
       await vm.reset();
       await waitForGuest(vm);
@@ -84,9 +87,9 @@ test("disks share a WWN, come late, fail and hang", () => {
       expect((await shell.run(command)).stderr).toContain("Input/output error");
 
     await vm.breakDisk("VIRTIO", "hanging");
-    await shell.must(`${read("vda")} & ${write("vda")} & sleep 2; ${read("sdb")}`);
-    const inFlight = await shell.must("cat /sys/block/vda/inflight");
-    expect(inFlight.trim().split(/\s+/)).toEqual(["1", "1"]);
+    const inFlight = "$(echo $(cat /sys/block/vda/inflight))";
+    await shell.must(`${read("vda")} & ${write("vda")} & until [ "${inFlight}" = "1 1" ]; do sleep 0.1; done`, 60_000);
+    expect(await shell.must(`sleep 2; ${read("sdb")} && echo ${inFlight}`)).toBe("1 1");
   });
 });
 
