@@ -14,10 +14,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24]
+        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28]
     uses: ./.github/workflows/dev.yaml
     with:
-      arguments: test --all --shard ${{ matrix.shard }}/24
+      arguments: test --all --shard ${{ matrix.shard }}/28
       logs: logs-${{ matrix.shard }}
   # These tests pass on the simulator at every commit. This job shows whether the real k0s behaves in the same way.
   contract:
