@@ -226,6 +226,7 @@ export const PRUNED_IMAGE_PATHS = [
   "usr/lib/firmware/intel/{ipu,irci,ish,vpu,vsc}*",
   "usr/lib/firmware/{amphion,arm,cnm,ctefx,dvb-,f2255usb,go7007,meson,mrvl,nvidia,nxp,ueagle-atm,v4l-,wfx}*",
   "usr/lib/firmware/ti",
+  "usr/lib/firmware/*/ish",
   // Firmware of graphics cards and AI accelerators.
   ...AMD_CARD_FIRMWARE_PREFIXES.map((prefix) => `usr/lib/firmware/amdgpu/${prefix}*`),
   "usr/lib/firmware/{amdnpu,r128,radeon}*",

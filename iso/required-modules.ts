@@ -44,7 +44,7 @@ export const DRIVER_GROUPS: readonly DriverGroup[] = [
   {
     locations: ["initrd-net", "root"],
     needsBackports: true,
-    modules: ["dwmac_motorcomm"],
+    modules: ["dwmac_motorcomm", "motorcomm"],
     firmware: ["rtl_nic/rtl8127a-1.fw"],
   },
   { locations: ["root"], modules: ["i2c_i801", "lpc_ich", "iTCO_wdt", "sp5100_tco", "wdat_wdt", "hpwdt"] },
