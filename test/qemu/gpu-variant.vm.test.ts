@@ -22,6 +22,8 @@ test(
         const present = `for file in $(modinfo -F firmware ${module}); do test -e /lib/firmware/$file && echo $file; done; true`;
         expect([module, await shell.must(present, TIMEOUT_MS)]).toEqual([module, expect.stringContaining(".bin")]);
       }
+      // The stock image has the firmware for the graphics in AMD CPUs, but not for this graphics card.
+      await shell.must("test -e /lib/firmware/amdgpu/polaris10_sdma.bin", TIMEOUT_MS);
       expect(await operator.must(["status", "node1"], TIMEOUT_MS)).toContain("variant gpu");
     }),
   3 * TIMEOUT_MS,
