@@ -19,7 +19,7 @@ import {
   attemptWithClockCheck,
 } from "../../provision/first-boot/certificate-dates.ts";
 import { resolveSecrets } from "../../provision/first-boot/read-inputs.ts";
-import { isClockSynced } from "../../provision/machine/read-clock.ts";
+import { isClockSynced, isClockVerified } from "../../provision/machine/read-clock.ts";
 import { type FirstBootNetworkDependencies, createFirstBootNetworkSetup } from "../../provision/first-boot/network.ts";
 import { hasNetworkSettings } from "../../render/network.ts";
 import { importSeedSecrets } from "../../provision/machine/store-secrets.ts";
@@ -102,13 +102,22 @@ export async function validateFoundDocument(
   return ok({ document, found, ...(timeWaitMessage !== undefined && { awaitsTime: true }) });
 }
 
-/** Checks the dates in the document again. Returns a message while they do not agree with the clock. */
+const lastDateChecks = new WeakMap<FoundDocument, { readonly clock: string; readonly message: string }>();
+
+/**
+ * Checks the dates in the document again. Returns a message while they do not agree with the clock. The check parses the
+ * whole document, so it is repeated only once a minute, or when the clock has been set.
+ */
 export async function findDateBlocker(
   { host }: Pick<BootstrapServices, "host">,
   { found, awaitsTime }: ValidatedBootstrapDocument,
 ): Promise<Result<string | undefined, AppError>> {
   if (awaitsTime === undefined) return ok(undefined);
+  const clock = `${await isClockVerified(host)} ${Math.floor(host.clock.nowMs() / 60_000)}`;
+  const last = lastDateChecks.get(found);
+  if (last?.clock === clock) return ok(last.message);
   const { findings, document, timeWaitMessage } = await parseFirstBootDocument(host, found.text, found.origin);
+  if (timeWaitMessage !== undefined) lastDateChecks.set(found, { clock, message: timeWaitMessage });
   return document === undefined ? invalidDocumentFailure(found, findings) : ok(timeWaitMessage);
 }
 
