@@ -21,6 +21,7 @@ test.each([
   ["add-on metallb", false, true],
   ["etcd member c3", false, true],
   ["disk S6PNNJ0X", false, false],
+  ["clock", false, false],
   ["node", true, true],
   ["virtual address", true, true],
   ["overlay wg0", true, true],

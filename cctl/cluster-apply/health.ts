@@ -8,7 +8,7 @@ import { usesCni } from "../../k0s/pod-network.ts";
 /** Without these, the machine does not do its part in the cluster, no matter since when they have failed. */
 const MEMBERSHIP_CHECKS = /^(?:k0s|node|address|cluster|virtual address|stood down|overlay .*)$/;
 /** These describe the site, which a run cannot have changed. A new machine reports them only once it is in service. */
-const SITE_CHECKS = /^(?:disk .*|space .*|ups|backup|volume-backup)$/;
+const SITE_CHECKS = /^(?:disk .*|space .*|ups|clock|backup|volume-backup)$/;
 const CONFIG_CHECK = "configuration";
 
 export interface HealthEvaluation {

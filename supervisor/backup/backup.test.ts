@@ -408,6 +408,15 @@ describe("the backup status", () => {
     expect(await readBackupStatus(node)).not.toHaveProperty("problem");
   });
 
+  test("reports a missed backup although the last one is dated in the future", async () => {
+    const node = createNode();
+    advanceClock(node, 300 * DAY_MS);
+    await runNextDay(node);
+    advanceClock(node, -301 * DAY_MS);
+    await node.host.clock.sleep(2 * DAY_MS);
+    expect((await readBackupStatus(node))?.problem).toStartWith("the backup due at 2026-01-02T00:00:00Z");
+  });
+
   test("computes the due time from when the schedule changed, not from the last backup", async () => {
     const node = createNode();
     await runNextDay(node);
