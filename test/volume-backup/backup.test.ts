@@ -52,6 +52,15 @@ test("neither an emptied volume nor a new machine of the same name displaces a c
   expect((await successor.restoreRows("db")).toSorted()).toEqual(["new machine", "old machine"]);
 });
 
+test("deletes no copy while the clock is behind a confirmed time", async () => {
+  const node = createVolumeNode({ volumes: { keep: 1 } });
+  node.write("db", "1");
+  expect(await node.run()).toBe("ok");
+  node.state.meta.raiseTimeFloor(Date.now() + 86_400_000);
+  expect(await node.run()).toBe("ok");
+  expect(readdirSync(`${(await node.status()).repository}/snapshots`)).toHaveLength(2);
+});
+
 test("a volume without files gets no good copy, but is recorded as empty until it has data", async () => {
   const node = createVolumeNode();
   node.write("db", "1");
