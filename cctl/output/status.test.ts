@@ -266,3 +266,9 @@ test("compares the settings of controllers only within one cluster, even if anot
   expect(describeControllerMismatches([first, { ...older, clusterID: "b" }])).toEqual([]);
   expect(describeControllerMismatches([first, older])).toHaveLength(1);
 });
+
+test("shows what the installer waits for, with the details escaped", () => {
+  const wait = { state: "waiting", message: "waiting for a disk", details: ["/dev/sda\u001b[2J"] } as const;
+  const text = formatNodeStatus({ ...node, setup: { ...wait, isLive: true, macAddresses: [] } }, plainColorizer);
+  expect(text).toContain("installer    waiting for a disk\n             /dev/sda\\x1b[2J\n");
+});

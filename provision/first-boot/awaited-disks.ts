@@ -39,9 +39,13 @@ export const canMatchSeveralDisks = (ref: DeviceRef): boolean =>
  */
 export function findAwaitedDisks(
   document: Document,
-  inventory: DisksInUseInventory,
+  listed: DisksInUseInventory,
   { isInstaller, replaced }: { readonly isInstaller: boolean; readonly replaced: readonly ReplacedDisk[] },
 ): readonly AwaitedDisk[] {
+  // The target of an interrupted installation looks like a system disk until the installer has unmounted it.
+  const inventory = isInstaller
+    ? { ...listed, disks: listed.disks.map((disk) => ({ ...disk, isSystemDisk: false })) }
+    : listed;
   const awaited: AwaitedDisk[] = [];
   for (const field of listRequiredDiskRefs(document, isInstaller)) {
     const { path, device, array } = field;

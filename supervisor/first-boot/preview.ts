@@ -25,6 +25,7 @@ import { describeNodeLink } from "./node-link.ts";
 import { listPendingLinks } from "../../provision/first-boot/network-wait.ts";
 import type { NetworkState } from "../../provision/machine/facts.ts";
 import { createInstallPreflight } from "./installer.ts";
+import { DISK_SETTLE_MS } from "./wait-for-disks.ts";
 
 type PreviewServices = Pick<BootstrapServices, "host" | "state" | "paths" | "version" | "boot" | "readInventory">;
 type SecretsByName = Readonly<Record<string, string>>;
@@ -50,7 +51,7 @@ interface Preview extends Pick<FirstBootPlan, "availableDisks" | "hiddenDisks" |
 
 export function createFirstBootPlanner(services: PreviewServices): FirstBootPlanner {
   const isLive = services.boot.mode === "live";
-  return async (document, secrets, options = {}) => {
+  const plan: FirstBootPlanner = async (document, secrets, options = {}) => {
     const willInstall = isLive && document.install !== undefined;
     const previewed = await (willInstall
       ? previewInstall(services, document, secrets, options)
@@ -65,6 +66,15 @@ export function createFirstBootPlanner(services: PreviewServices): FirstBootPlan
       problems: findings.filter(({ severity }) => severity === "error"),
       warnings: findings.filter(({ severity }) => severity === "warning"),
     };
+  };
+  // A client that has booted the machine asks for a plan at once, when a slow disk may not be there yet.
+  return async (document, secrets, options) => {
+    const { clock } = services.host;
+    const isEarly = clock.monotonicMs() < DISK_SETTLE_MS;
+    const first = await plan(document, secrets, options);
+    if (!isEarly || !first.problems.some(({ code }) => code === "disk-not-found")) return first;
+    await clock.sleep(Math.max(0, DISK_SETTLE_MS - clock.monotonicMs()));
+    return plan(document, secrets, options);
   };
 }
 

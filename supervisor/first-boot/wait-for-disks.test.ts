@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { parseDocument } from "../../config/load.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -13,6 +14,7 @@ import {
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { runBootstrap } from "./bootstrap.ts";
+import { createFirstBootPlanner } from "./preview.ts";
 import { DISK_SETTLE_MS, LATE_DISK_SETTLE_MS } from "./wait-for-disks.ts";
 
 const IMAGE = "/run/corium/medium/corium";
@@ -142,6 +144,24 @@ test.each([
   );
   expect(await node.run()).toBe(1);
   expect(node.error()).toContain(reason);
+});
+
+test("the installer does not wait for a target that its last attempt left mounted", async () => {
+  const node = boot("role: single\ninstall: {disk: {type: ssd}}\n", [[0, disk("A", { isSystemDisk: true })]], true);
+  await node.machine.host.clock.sleep(DISK_SETTLE_MS);
+  await node.run();
+  expect([node.waits, node.machine.state.operations.list().length]).toEqual([[], 1]);
+});
+
+test("a plan gives a missing disk until the deadline after boot, and no longer", async () => {
+  const node = boot("role: single\n", [[DISK_SETTLE_MS, disk("A")]]);
+  const plan = createFirstBootPlanner(createFakeBootstrapServices(node.machine, { readInventory: node.readInventory }));
+  const listProblems = async (serial: string) => {
+    const { document } = parseDocument(dataOn(`{serial: ${serial}}`), { nowMs: 0 });
+    return document && (await plan(document, {}, { skipsNetworkProbes: true })).problems.map(({ code }) => code);
+  };
+  expect([await listProblems("A"), await listProblems("TYPO")]).toEqual([[], ["disk-not-found"]]);
+  expect(node.machine.host.clock.monotonicMs()).toBe(DISK_SETTLE_MS);
 });
 
 describe("the faster of two matching disks is not chosen", () => {
