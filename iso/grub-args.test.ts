@@ -16,6 +16,7 @@ function buildDiskCmdline(args: string): string {
     installation: "0".repeat(32),
     roothash: image.rootHash,
     hashoffset: "9".repeat(10),
+    mirror: `corium.part.twin=${"0".repeat(36)}`,
     args,
     rescue: /set rescue="(.+)"/.exec(script)?.[1],
   };

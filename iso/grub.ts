@@ -144,6 +144,18 @@ done
 set no_env=""
 if [ -z "$disk" ]; then set no_env=1 ; set disk="$own"; fi
 
+# Find the other disk of a mirror, in case Linux does not see the chosen one. A node raises the generation on the disk
+# that stays in sync, so a disk with a lower one has older data.
+set twin=""
+for file in (hd*,gpt2)/corium/env; do
+  set candidate="" ; set id="" ; set gen=0
+  if regexp --set=1:candidate '^\\((hd[0-9]+),gpt2\\)' "$file"; then
+    if load_env --skip-sig -f "$file" id gen; then
+      if [ "$id" = "$installation" -a "$gen" = "$best" -a "$candidate" != "$disk" ]; then set twin="$candidate"; fi
+    fi
+  fi
+done
+
 # The arguments of the slot that is about to boot decide whether the serial port is a console.
 set slot="$chosen" ; set args=""
 if [ -n "$trial" ]; then set slot="$trial"; fi
@@ -182,9 +194,14 @@ function load_slot {
     probe --set=part_root --part-uuid ($disk,gpt$root_number)
     probe --set=part_state --part-uuid ($disk,gpt7)
     probe --set=part_data --part-uuid ($disk,gpt8)
+    # A release that does not find the disk must fail its trial boot.
+    set mirror=""
+    if [ -n "$twin" -a "$1" != "$trial" ]; then
+      if probe --set=part_twin --part-uuid ($twin,gpt$root_number); then set mirror="corium.part.twin=$part_twin"; fi
+    fi
     ${formatDefaultConsoles(architecture)}
     if regexp 'console=' "$args"; then set consoles=""; fi
-    if linux ($disk,gpt$boot_number)/vmlinuz ${formatArgsBeforeConsoles(isVerified)} $consoles corium.mode=disk corium.slot=$1 corium.installation=$installation corium.roothash=$roothash corium.hashoffset=$hashoffset corium.part.esp=$part_esp corium.part.boot=$part_boot corium.part.root=$part_root corium.part.state=$part_state corium.part.data=$part_data $args $rescue; then
+    if linux ($disk,gpt$boot_number)/vmlinuz ${formatArgsBeforeConsoles(isVerified)} $consoles corium.mode=disk corium.slot=$1 corium.installation=$installation corium.roothash=$roothash corium.hashoffset=$hashoffset corium.part.esp=$part_esp corium.part.boot=$part_boot corium.part.root=$part_root corium.part.state=$part_state $mirror corium.part.data=$part_data $args $rescue; then
       initrd ($disk,gpt$boot_number)/initrd
     else
       false

@@ -10,7 +10,9 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 const block = join(directory, "block");
 const programs = join(directory, "programs");
 const calls = join(directory, "calls");
-const script = readFileSync(join(import.meta.dir, "initramfs/scripts/corium"), "utf8");
+const script = ["corium", "corium-disks"]
+  .map((name) => readFileSync(join(import.meta.dir, "initramfs/scripts", name), "utf8"))
+  .join("");
 
 /** Runs the real script against a fake /sys/class/block, with only `programs` on the PATH. */
 function run(line: string): { readonly out: string; readonly errors: string } {

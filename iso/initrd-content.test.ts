@@ -5,7 +5,7 @@ import { checkInitrdContents, findMissingMicrocode } from "./initrd-content.ts";
 
 const good = new Map(
   ["scripts/corium", "etc/corium/kept", "usr/sbin/dmsetup", "usr/sbin/e2fsck", "usr/sbin/blkid", "usr/sbin/mdadm"]
-    .concat(["scripts/corium-network"])
+    .concat(["scripts/corium-disks", "scripts/corium-network"])
     .concat(["a/dm-verity.ko.xz", "a/dm-delay.ko.xz", "a/squashfs.ko.xz", "a/isofs.ko.xz", "a/raid1.ko.xz"])
     .map((path) => [path, 10] as const),
 );

@@ -29,6 +29,7 @@ export function checkInitrdContents(contents: ReadonlyMap<string, number>, mdadm
   const paths = [...contents.keys()];
   const required = [
     "scripts/corium",
+    "scripts/corium-disks",
     "scripts/corium-network",
     "etc/corium/kept",
     "/dmsetup",

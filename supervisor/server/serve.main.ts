@@ -1,4 +1,6 @@
 /** The entry point of `corium serve`, the API daemon. It recovers interrupted work, starts the daemon and stops it. */
+import { raiseGenerationIfDegraded } from "../../boot/mirror/generation.ts";
+import { readSystemMirror } from "../../boot/mirror/read.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
 import { pendingOperatorCaOf } from "../../apply/waiting.ts";
 import { recordChangedK0sVersion } from "../../apply/rerender/follow-k0s.ts";
@@ -68,11 +70,20 @@ export const serveCommand: CliCommandHandler = async (argv, io) => {
     return 1;
   }
   const status = await serve(options, io);
-  // The daemon exits when the API is disabled, so a timer takes over granting the upgrade lock to workers.
-  if (status === EXIT_API_DISABLED && options.isNode)
-    await createRealHost().systemd.start(UPGRADE_LOCK_GRANT_TIMER_UNIT, { noBlock: true });
+  if (status === EXIT_API_DISABLED && options.isNode) await prepareToRunWithoutDaemon(options, io);
   return status;
 };
+
+/** Without the watches, a timer grants the upgrade lock to workers, and the system mirror is checked once per boot. */
+async function prepareToRunWithoutDaemon({ paths }: ServeOptions, io: CommandIo): Promise<void> {
+  const host = createRealHost();
+  await host.systemd.start(UPGRADE_LOCK_GRANT_TIMER_UNIT, { noBlock: true });
+  const boot = await tryReadBootFacts(host, paths);
+  if (boot?.isMirrored !== true) return;
+  const mirror = await readSystemMirror(host, boot.installation ?? "");
+  const raised = mirror.ok ? await raiseGenerationIfDegraded(host, mirror.value) : mirror;
+  if (!raised.ok) io.err(`corium serve: ${formatError(raised.error)}\n`);
+}
 
 async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const { paths } = options;

@@ -162,8 +162,36 @@ describe("a mirrored system", () => {
       "info: copied the boot loader and boot environment from /dev/vda to /dev/vdc",
       "info: the system is mirrored on both disks again",
     ]);
-    expect(disks.map(generation)).toEqual([1, 1]);
+    expect(disks.map(generation)).toEqual([2, 2]);
     expect(host.calls.some((call) => call.startsWith("exec mkfs"))).toBe(false);
+  });
+
+  test("raises the generation of the remaining disk once each time that the other one drops out", async () => {
+    const { disks, tend, show, host } = machine();
+    const check = async (state: "faulty" | "in_sync"): Promise<readonly number[]> => {
+      disks[0].state = state;
+      show();
+      await tend();
+      host.put(`/sys/block/sr${host.calls.length}/size`, "1");
+      await tend();
+      return disks.map(generation);
+    };
+    expect(await check("faulty")).toEqual([0, 1]);
+    expect(await check("in_sync")).toEqual([1, 1]);
+    expect(await check("faulty")).toEqual([1, 2]);
+  });
+
+  test("retries raising the generation, and reports the failure and the degraded mirror once", async () => {
+    const { disks, tend, show, told } = machine();
+    disks[0].state = "faulty";
+    disks[1].esp.putFile("corium/env", "damaged");
+    show();
+    await tend();
+    await tend();
+    disks[1].esp.putFile("corium/env", encoded());
+    await tend();
+    expect(disks.map(generation)).toEqual([0, 1]);
+    expect(told).toEqual([expect.stringContaining("is degraded"), expect.stringContaining("block is unusable")]);
   });
 
   test("resumes a rebuild that a reboot interrupted, even on idle arrays", async () => {

@@ -7,6 +7,7 @@ import { readEfiVersions } from "../../boot/efi-directory.ts";
 import { withEspLock } from "../../boot/esp-lock.ts";
 import { readEspBootEnv, withMountedEsp } from "../../boot/esp.ts";
 import { isBootloaderOlder } from "../../boot/loader-versions.ts";
+import { raiseGenerationIfDegraded } from "../../boot/mirror/generation.ts";
 import { readSystemMirror, readMirrorArrays } from "../../boot/mirror/read.ts";
 import { syncBootloader } from "../../boot/mirror/loader.ts";
 import type { SystemMirror, MirrorArray, MirrorDisk } from "../../boot/mirror/model.ts";
@@ -55,6 +56,7 @@ export function createSystemMirrorReconciler({
 }: SystemMirrorWatchDependencies): () => Promise<void> {
   let lastHandled = "";
   let wasWhole = true;
+  let isGenerationRaised = false;
   let unreadable = 0;
   const reportedErrors = new Set<string>();
   const reportErrorOnce = (error: AppError): void => {
@@ -73,6 +75,12 @@ export function createSystemMirrorReconciler({
     const isWholeNow = isMirrorFullySynced(mirror);
     if (!isWholeNow && wasWhole)
       tell("warning", `the system disk mirror is degraded: ${describeDegradedMirror(mirror)}`);
+    if (isWholeNow) isGenerationRaised = false;
+    else if (!isGenerationRaised) {
+      const raised = await raiseGenerationIfDegraded(host, mirror);
+      if (!raised.ok) reportErrorOnce(raised.error);
+      isGenerationRaised = raised.ok;
+    }
     const { added, problems } = await rejoinMirrorMembers(host, mirror, installation);
     problems.forEach(reportErrorOnce);
     if (added.length > 0) tell("info", `re-added to the system disk mirror and now resyncing: ${added.join(", ")}`);
@@ -86,7 +94,7 @@ export function createSystemMirrorReconciler({
       reportedErrors.clear();
     }
     wasWhole = isWholeNow;
-    lastHandled = current;
+    if (isWholeNow || isGenerationRaised) lastHandled = current;
   };
 }
 

@@ -80,6 +80,8 @@ describe("a mirrored system", () => {
         const { shell } = vm;
         expect((await readBootJson(vm)).partUuids).toEqual(before?.partUuids ?? {});
         expect(await shell.must(`cat ${MARK}`)).toBe("newer");
+        // The node raises the generation once in each boot in which it finds the mirror degraded.
+        generation += 1;
         expect(await readBootEnvGeneration(vm)).toBe(generation);
         expect(await shell.must(COUNT_MEMBER_STATES)).toBe(" 6 [UU]");
         // vda is the stale disk. Its ESP is rewritten once all its array members are in sync.
@@ -107,7 +109,7 @@ describe("a mirrored system", () => {
         await waitUntilClaimable(vm, DEGRADED);
         expect((await readBootJson(vm)).partUuids["esp"]).not.toBe(before?.partUuids["esp"] ?? "");
         expect(await vm.shell.must(`cat ${MARK}`)).toBe("newer");
-        expect(await readBootEnvGeneration(vm)).toBe(generation);
+        expect(await readBootEnvGeneration(vm)).toBe(generation + 1);
       });
     },
     3 * BOOT_MS,
