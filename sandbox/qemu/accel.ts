@@ -61,8 +61,12 @@ export async function probeKvm(options: KvmProbeOptions): Promise<AcceleratorCho
 /** Finds a kernel in the output of any kind of build, or else among the host's own. */
 export function findProbeKernel(out: string, boot: string): string | undefined {
   const built = ["vm-image/plain", "up", "."].map((directory) => join(out, directory, "pxe/vmlinuz"));
+  return built.find((path) => existsSync(path)) ?? findHostKernel(boot);
+}
+
+export function findHostKernel(boot: string): string | undefined {
   const installed = (existsSync(boot) ? readdirSync(boot) : []).filter((name) => name.startsWith("vmlinuz"));
-  return [...built, ...installed.map((name) => join(boot, name))].find((path) => existsSync(path));
+  return installed.map((name) => join(boot, name)).find((path) => existsSync(path));
 }
 
 /** Returns the reason if the kernel does not start. */

@@ -93,6 +93,7 @@ describe("./dev up", () => {
     expect(kubernetes).toContain("k0s kubectl --kubeconfig K get pods -A\n");
     expect(kubernetes).not.toMatch(/simulator/i);
     expect(formatSummary("sim")).toContain("This machine runs a k0s SIMULATOR");
+    expect(formatSummary("sim")).toContain("./dev up --container");
     expect(formatSummary("sim")).not.toContain("kubectl");
   });
 
@@ -130,6 +131,12 @@ describe("./dev up", () => {
     const tree = join(directory, "up", `k0s-${computeCacheKey({ version: k0sVersionLock.default, hash })}`);
     mkdirSync(tree, { recursive: true });
     expect(choose({})).toMatchObject({ source: "--k0s download", program: join(tree, "usr/bin/k0s"), told: "" });
+  });
+
+  test("without KVM, takes the simulator and names the way to real Kubernetes, but runs a given k0s with a warning", () => {
+    const told = expect.stringMatching(/two minutes .* without KVM[^]*up --container/);
+    expect(choose({ isEmulated: true })).toMatchObject({ source: "--k0s sim", told });
+    expect(choose({ isEmulated: true, given: realK0s })).toMatchObject({ program: realK0s, told });
   });
 
   test("reports too little host memory before building anything", () => {

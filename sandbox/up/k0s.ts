@@ -1,4 +1,4 @@
-/** Chooses the k0s for the `./dev up` VM: the real one if it is available, otherwise the simulator. */
+/** Chooses the k0s for the `./dev up` VM: the real one if it can run on this host, otherwise the simulator. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { prepareK0sArtifact } from "../../iso/build/k0s.ts";
@@ -22,6 +22,8 @@ export interface DevK0sBinaryOptions {
   readonly given: string | undefined;
   /** The free memory on the host. */
   readonly memoryMiB: number;
+  /** True if k0s would run in a VM without KVM. */
+  readonly isEmulated?: boolean;
   readonly stallSeconds?: number;
   /** Overrides the base URL of k0s releases. */
   readonly releases?: string;
@@ -33,14 +35,21 @@ const VERSION_TIMEOUT_MS = 20_000;
 /** The memory that a VM needs to run real Kubernetes. */
 export const REAL_K0S_MEMORY_MIB = 6144;
 
-const SIMULATOR: ChosenK0s = {
+export const SIMULATOR: ChosenK0s = {
   argv: ["--k0s", "sim"],
   name: "a k0s SIMULATOR for tests, which is not Kubernetes and runs no workloads",
 };
 
+export const REAL_KUBERNETES_HINT =
+  "for real Kubernetes without KVM, run `sudo ./dev up --stop`, then `sudo ./dev up --container`";
+
+/** k0s has no setting for this limit. */
+const TOO_SLOW_WITHOUT_KVM =
+  "k0s exits if a component takes more than two minutes to start, which is likely without KVM";
+
 /** Chooses the k0s to run. If it falls back to the simulator, it reports the reason through `emit`. */
 export function chooseK0s(options: DevK0sBinaryOptions, emit: (text: string) => void): ChosenK0s {
-  const { architecture = HOST_ARCHITECTURE, given, memoryMiB, stallSeconds } = options;
+  const { architecture = HOST_ARCHITECTURE, given, memoryMiB, isEmulated = false, stallSeconds } = options;
   if (given === "sim") return SIMULATOR;
   if (architecture !== HOST_ARCHITECTURE) {
     // The same binary also serves as kubectl on the host.
@@ -53,7 +62,14 @@ export function chooseK0s(options: DevK0sBinaryOptions, emit: (text: string) => 
   const memory = `a VM with real k0s needs ${REAL_K0S_MEMORY_MIB} MiB of memory, but only ${memoryMiB} MiB are free on this host`;
   if (given !== undefined) {
     if (isLowOnMemory) throw new Error(`${memory}; pass --k0s sim to use the simulator, which needs less`);
-    return chooseK0sFile(resolve(given));
+    const chosen = chooseK0sFile(resolve(given));
+    if (isEmulated) emit(`warning: ${TOO_SLOW_WITHOUT_KVM}; \`sudo ./dev up --container\` needs no KVM`);
+    return chosen;
+  }
+  if (isEmulated) {
+    emit(`using the k0s simulator: the real ${TOO_SLOW_WITHOUT_KVM}`);
+    emit(REAL_KUBERNETES_HINT);
+    return SIMULATOR;
   }
   if (isLowOnMemory) {
     emit(memory);

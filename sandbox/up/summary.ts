@@ -1,4 +1,5 @@
 /** Formats the summary that `./dev up` prints at the end, which names the k0s that the VM actually runs. */
+import { REAL_KUBERNETES_HINT } from "./k0s.ts";
 import type { DevVm } from "./machine.ts";
 
 export interface DevUpSummary {
@@ -15,10 +16,11 @@ export function formatDevUpSummary({ machine, status, nodes, paths }: DevUpSumma
   const { store, cctl, document, kubectl } = paths;
   const cluster = nodes === undefined ? "" : `$ kubectl get nodes\n${nodes.trimEnd()}\n\n`;
   const pods = nodes === undefined ? "" : `  ${kubectl} get pods -A\n`;
+  const hint = machine.k0s.program === undefined ? `Hint: ${REAL_KUBERNETES_HINT}.\n` : "";
   return `
 ${status}
 ${cluster}This machine runs ${machine.k0s.name}.
-
+${hint}
 Next:
   export CORIUM_DIR=${store}
   ${cctl} status node1

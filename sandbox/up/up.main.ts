@@ -2,7 +2,7 @@
  * `./dev up`: a VM boots the ISO, installs itself, reboots, is claimed with the code from its serial console, and
  * becomes a node. Every step is one that a user would take; nothing accesses the VM's internals.
  */
-import { mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { freemem } from "node:os";
 import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
@@ -21,7 +21,12 @@ import {
   destroyDevContainers,
 } from "./containers.ts";
 import { chownToSudoUser } from "../../iso/build/sudo-user.ts";
-import { chooseAcceleratorFor, formatAcceleratorChoice } from "../qemu/accel.ts";
+import {
+  type AcceleratorChoice,
+  chooseAcceleratorFor,
+  findHostKernel,
+  formatAcceleratorChoice,
+} from "../qemu/accel.ts";
 import { CLAIM_LINE_PATTERN } from "../qemu/node.ts";
 import { DISABLE_ASLR_ARGUMENT } from "../qemu/options.ts";
 import { EmulatorFaultError, retryOnEmulatorFault, type QemuProcess } from "../qemu/qemu.ts";
@@ -30,7 +35,8 @@ import { formatDevUpSummary } from "./summary.ts";
 import { chooseVmK0s } from "./choose-k0s.ts";
 import { type ConsoleWait, followConsole, IN_SERVICE_PATTERN } from "./follow-console.ts";
 import { STALL_MINUTES } from "./monitor.ts";
-import type { ChosenK0s } from "./k0s.ts";
+import { handleInterrupts } from "./interrupt.ts";
+import { type ChosenK0s, SIMULATOR } from "./k0s.ts";
 import { DEV_UP_KUBECONFIG, runKubectlGetNodes } from "./kubernetes.ts";
 import {
   type DevImage,
@@ -105,18 +111,25 @@ async function buildIso(architecture: Architecture, k0s: ChosenK0s): Promise<str
   return join(DEV_UP_DIRECTORY, newest);
 }
 
+/** The probe boots a kernel, so a host that has none of its own first builds an image. */
+async function probeAccelerator(architecture: Architecture): Promise<AcceleratorChoice> {
+  const hostKernel = findHostKernel("/boot");
+  if (hostKernel === undefined && architecture === HOST_ARCHITECTURE && existsSync("/dev/kvm")) {
+    printDevUpProgress("/boot has no kernel to test KVM with; building one first");
+    await waitForPrograms("the image build", buildIso(architecture, SIMULATOR));
+  }
+  return chooseAcceleratorFor(architecture, hostKernel ?? join(DEV_UP_DIRECTORY, "pxe/vmlinuz"));
+}
+
 async function up(architecture: Architecture, k0sOption: string | undefined): Promise<void> {
   destroyDevVm();
   printDevUpProgress(STALL_NOTICE);
-  const k0sOptions = { architecture, given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) };
+  const accelerator = await probeAccelerator(architecture);
+  printDevUpProgress(formatAcceleratorChoice(accelerator));
+  const memoryMiB = Math.floor(freemem() / 1024 / 1024);
+  const k0sOptions = { architecture, given: k0sOption, memoryMiB, isEmulated: accelerator.accel !== "kvm" };
   const k0s = await waitForPrograms("the download of k0s", chooseVmK0s(k0sOptions, printDevUpProgress));
   const iso = await waitForPrograms("the image build", buildIso(architecture, k0s));
-  const accelerator = await chooseAcceleratorFor(architecture, join(DEV_UP_DIRECTORY, "pxe/vmlinuz"));
-  printDevUpProgress(formatAcceleratorChoice(accelerator));
-  if (k0s.program !== undefined && accelerator.accel !== "kvm") {
-    printDevUpProgress("without KVM, the real k0s takes about 20 minutes to start");
-    printDevUpProgress("`sudo ./dev up --container` skips the installation and starts k0s in under a minute");
-  }
   printDevUpProgress("booting the ISO in a VM with one empty system disk and two empty data disks");
   // The NTP server runs until this process exits, which happens once the node is in service.
   await startNtpServer();
@@ -352,6 +365,7 @@ async function main(argv: readonly string[]): Promise<number> {
     await attachConsole(machine);
     return 0;
   }
+  handleInterrupts();
   setInterval(devUpMonitor.breakSilence, 1_000);
   const status = await (options.container === true ? upInContainers(options) : upInVirtualMachine(options));
   // The commands in the summary are typed without sudo, and these files are readable only by their owner.
