@@ -1,49 +1,103 @@
-// budget: 2400 s
+// budget: 1500 s
 /**
- * Tests a mirrored system whose first disk the firmware reads but Linux does not see. That disk is on NVMe, and a kernel
- * argument keeps its driver from loading.
+ * Tests a mirrored system with a disk that the firmware reads but Linux does not see. That disk is on NVMe, and a kernel
+ * argument keeps its driver from loading. The disks are written offline, which saves an installation.
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { mkdtempSync, rmSync } from "node:fs";
+import { randomBytes, randomUUID } from "node:crypto";
+import { closeSync, mkdtempSync, openSync, rmSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { VmOptions } from "../../sandbox/qemu/options.ts";
+import type { BootEnv } from "../../boot/bootenv.ts";
+import { partitionNumberForRole } from "../../boot/mirror/parse.ts";
+import { deriveSystemArrayUuid, getSystemArrayName, MIRRORED_PARTITION_ROLES } from "../../boot/uuids.ts";
+import { buildInstalledDiskImage } from "../../iso/build/disk.ts";
+import { DISABLE_ASLR_ARGUMENT, type VmOptions } from "../../sandbox/qemu/options.ts";
 import { withVm } from "../../sandbox/qemu/vm.ts";
-import { getTestImage } from "./harness/image.ts";
-import { createMirroredSystemOverlays } from "./harness/installed.ts";
+import { runHostTool } from "./harness/disk.ts";
+import { getTestImage, readTestImageMetadata } from "./harness/image.ts";
+import { buildMdSuperblock, mdSuperblockOffset } from "./harness/md-superblock.ts";
 
 const BOOT_MS = 500_000;
-setDefaultTimeout(3 * BOOT_MS);
+setDefaultTimeout(2 * BOOT_MS);
 
+const INSTALLATION = "1".repeat(32);
+const image = await getTestImage();
+const metadata = readTestImageMetadata(image);
 const directory = mkdtempSync(join(tmpdir(), "corium-mirror-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
-const [first, second] = await createMirroredSystemOverlays(await getTestImage(), directory);
 
-const WAITING = /waiting up to 180 seconds for the system disk/;
-const FALLBACK = /booting from its mirror \/dev\/vda5/;
-const machine = (...disks: NonNullable<VmOptions["disks"]>): VmOptions => ({ name: "unseen", memoryMiB: 1024, disks });
+/** Writes both disks, and returns their paths. */
+async function writeMirror(environment = (fresh: BootEnv): BootEnv => fresh): Promise<readonly [string, string]> {
+  const disks = [join(directory, "first"), join(directory, "second")] as const;
+  const [first, second] = disks;
+  const file = (name: string): string => join(image.pxe, name);
+  buildInstalledDiskImage(first, {
+    ...metadata,
+    files: { vmlinuz: file("vmlinuz"), initrd: file("initrd"), root: file("root.squashfs") },
+    // The kernel prints its command line only at this log level.
+    args: `module_blacklist=nvme loglevel=6 ${DISABLE_ASLR_ARGUMENT}`,
+    sizeBytes: 6 * 1024 ** 3,
+    installation: INSTALLATION,
+    work: join(directory, "work"),
+    slotB: metadata,
+    environment,
+  });
+  const table = [...(await runHostTool(["sfdisk", "--dump", first])).matchAll(/start= *(\d+), size= *(\d+)/g)];
+  const partitions = table.map(([, start, size]) => ({ start: Number(start) * 512, deviceBytes: Number(size) * 512 }));
+  // A filesystem must end before the array's superblock.
+  for (const { start, deviceBytes } of partitions.slice(6))
+    await runHostTool(["mkfs.ext4", "-q", "-F", "-E", `offset=${start}`, first, `${deviceBytes / 1024 - 1024}k`]);
+  await runHostTool(["cp", "--sparse=always", first, second]);
+  for (const index of partitions.keys())
+    await runHostTool(["sfdisk", "--no-tell-kernel", "--part-uuid", second, String(index + 1), randomUUID()]);
+  for (const [half, disk] of disks.entries()) {
+    const handle = openSync(disk, "r+");
+    for (const role of MIRRORED_PARTITION_ROLES) {
+      const { start = 0, deviceBytes = 0 } = partitions[partitionNumberForRole(role) - 1] ?? {};
+      const setUuid = Buffer.from(deriveSystemArrayUuid(INSTALLATION, role).replaceAll(":", ""), "hex");
+      const array = { name: `any:${getSystemArrayName(role)}`, level: 1, members: 2, setUuid, version: "1.0" } as const;
+      const member = { ...array, role: half, deviceUuid: randomBytes(16), deviceBytes };
+      const block = buildMdSuperblock(member);
+      writeSync(handle, block, 0, block.length, start + mdSuperblockOffset(member));
+    }
+    closeSync(handle);
+  }
+  return disks;
+}
 
-test("boots from the other disk, and never falls back to the one that is then outdated", async () => {
-  await withVm(machine(first, second), async ({ shell }) => {
+const describeMachine = (unseen: string, seen: string): VmOptions => ({
+  name: "mirror-unseen",
+  memoryMiB: 1024,
+  disks: [
+    { serial: "unseen", path: unseen, bus: "nvme", bootIndex: 0 },
+    { serial: "seen", path: seen, bootIndex: 1 },
+  ],
+});
+
+const readCmdline = (machine: VmOptions): Promise<string> =>
+  withVm(machine, async (vm) => (await vm.console.expect(/Kernel command line: .*norandmaps/, BOOT_MS))[0]);
+
+test("boots from the other disk, and then offers no fallback to the outdated one", async () => {
+  const [first, second] = await writeMirror();
+  const esp = (await runHostTool(["sfdisk", "--part-uuid", second, "2"])).trim().toLowerCase();
+  await withVm(describeMachine(first, second), async ({ console, shell }) => {
+    await console.expect(/waiting up to 180 seconds for the system disk/, BOOT_MS);
+    await console.expect(/booting from its mirror \/dev\/vda5/, BOOT_MS);
     await shell.waitReady(BOOT_MS);
-    expect(await shell.must("cat /proc/cmdline")).toContain(" corium.part.twin=");
-    await shell.must(
-      `mkdir /run/slot && mount /dev/md/corium-boot-a /run/slot &&
-        sed -i 's/^args=/args=module_blacklist=nvme /' /run/slot/slot.env && umount /run/slot`,
-      BOOT_MS,
-    );
+    const facts: unknown = JSON.parse(await shell.must("cat /run/corium/boot.json"));
+    expect(facts).toMatchObject({ isMirrored: true, partUuids: { esp } });
+    expect(facts).not.toHaveProperty("problems");
+    await shell.must(`until corium bootstate show | grep '"generation":100000002'; do sleep 10; done`, BOOT_MS);
   });
-  await withVm(machine({ ...first, bus: "nvme" }, second), async (vm) => {
-    await vm.console.expect(WAITING, BOOT_MS);
-    await vm.console.expect(FALLBACK, BOOT_MS);
-    await vm.shell.waitReady(BOOT_MS);
-    const esp = await vm.shell.must("blkid -p -s PART_ENTRY_UUID -o value /dev/vda2", BOOT_MS);
-    expect(JSON.parse(await vm.shell.must("cat /run/corium/boot.json"))).toMatchObject({ partUuids: { esp } });
-    await vm.shell.must(`until corium bootstate show | grep '"generation":100000002'; do sleep 5; done`, BOOT_MS);
-  });
-  // GRUB now chooses the second disk. Linux sees only the first, which has missed the last boot.
-  await withVm(machine(first, { ...second, bus: "nvme" }), async (vm) => {
-    await vm.console.expect(/GRUB found no up-to-date mirror disk/, BOOT_MS, { unless: FALLBACK });
-    expect(await vm.writeCount("first")).toBe(0);
-  });
+  const cmdline = await readCmdline(describeMachine(first, second));
+  expect(cmdline).toContain(` corium.part.esp=${esp} `);
+  expect(cmdline).not.toContain("corium.part.twin");
+});
+
+test("offers no fallback in a trial boot", async () => {
+  const disks = await writeMirror((fresh) => ({ ...fresh, try: "B", state: { A: "good", B: "good" } }));
+  const cmdline = await readCmdline(describeMachine(...disks));
+  expect(cmdline).toContain(" corium.slot=B ");
+  expect(cmdline).not.toContain("corium.part.twin");
 });
