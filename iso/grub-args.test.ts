@@ -8,7 +8,7 @@ const CONSOLES = "console=tty0 console=ttyS0,115200";
 const image = { architecture: "amd64" as const, version: "1.0.0", rootHash: "a".repeat(64), hashOffsetBytes: 4096 };
 
 /** Returns the command line of an installed disk's rescue entry, which is the longest one. */
-function buildDiskCmdline(args: string): string {
+function buildDiskCmdline(args: string, entry: Readonly<Record<string, string>> = {}): string {
   const script = renderInstalledGrubConfig("amd64");
   const values: Readonly<Record<string, string | undefined>> = {
     1: "A",
@@ -19,6 +19,7 @@ function buildDiskCmdline(args: string): string {
     mirror: `corium.part.twin=${"0".repeat(36)}`,
     args,
     rescue: /set rescue="(.+)"/.exec(script)?.[1],
+    ...entry,
   };
   const line = /if linux \S+ (.*); then/.exec(script)?.[1] ?? "";
   const partUuid = "0".repeat(36);
@@ -29,6 +30,23 @@ test("the longest arguments of a slot fit on the kernel command line and are rea
   const args = "corium.document-args a=".padEnd(MAX_SLOT_ARGS_LENGTH, "1");
   expect(buildDiskCmdline(args).length).toBeLessThan(2048);
   expect(selectPersistentKernelArguments(buildDiskCmdline(args))).toBe(args);
+});
+
+test("the disk's entry without graphics drivers and serial port fits too, and an upgrade keeps none of its arguments", () => {
+  const consoles = /"\$basic" \]; then set consoles="(.+)"/.exec(renderInstalledGrubConfig("amd64"))?.[1] ?? "";
+  const args = `${CONSOLES} corium.document-args a=`.padEnd(MAX_SLOT_ARGS_LENGTH, "1");
+  const cmdline = buildDiskCmdline(args, { consoles, rescue: "" });
+  expect(cmdline).toContain(" nomodeset corium.serial=off ");
+  expect(cmdline.length).toBeLessThan(2048);
+  expect(selectPersistentKernelArguments(cmdline)).toBe(args);
+});
+
+test("the installer keeps the arguments of the ISO's entry without graphics drivers and serial port", () => {
+  const script = renderMediaGrubConfig(image);
+  const [, consoles = "", args = ""] = /--id basic .*\n +set consoles="(.+)"\n +set args="(.+)"/.exec(script) ?? [];
+  const line = /^ *linux \S+ (.*)/m.exec(script)?.[1] ?? "";
+  const cmdline = line.replace("$consoles", consoles).replace("$args", args);
+  expect(selectPersistentKernelArguments(cmdline)).toBe("console=tty0 nomodeset corium.serial=off");
 });
 
 test("the installer keeps none of the arguments that the ISO or iPXE adds, except the consoles, and warns about none", () => {

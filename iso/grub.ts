@@ -3,6 +3,7 @@
  * `${x:-y}`, an unset variable in a test is an error that is logged and ignored, `-gt` compares integers, and Debian's
  * signed GRUB has neither `read` nor `eval`.
  */
+import { SERIAL_OFF_ARGUMENT } from "../config/kernel-args.ts";
 import type { Architecture } from "../lib/core/architecture.ts";
 import { formatDefaultConsoles, formatTerminalSetup } from "./grub-terminals.ts";
 
@@ -27,6 +28,10 @@ const FIXED_ARGS = [
  * are not mounted.
  */
 const RESCUE_ARGS = "corium.rescue=1 systemd.unit=corium-rescue.target";
+
+/** These arguments are for a machine whose screen goes dark, or that boots slowly because of its serial port. */
+const BASIC_CONSOLE_ARGS = `nomodeset ${SERIAL_OFF_ARGUMENT}`;
+const BASIC_CONSOLE_TITLE = "without graphics drivers and serial port";
 
 export const formatFixedKernelArgs = (): string => FIXED_ARGS.join(" ");
 
@@ -179,6 +184,7 @@ if [ -n "$trial" ]; then
 fi
 
 set rescue=""
+set basic=""
 
 # load_slot LETTER: loads the kernel, initramfs and arguments of a slot. Fails if any of them cannot be read.
 function load_slot {
@@ -201,6 +207,9 @@ function load_slot {
     fi
     ${formatDefaultConsoles(architecture)}
     if regexp 'console=' "$args"; then set consoles=""; fi
+    # An upgrade copies the slot's arguments from the command line, so they stay as they are. They usually name the serial
+    # port as a console, which has no effect once its driver has no ports.
+    if [ -n "$basic" ]; then set consoles="console=tty0 ${BASIC_CONSOLE_ARGS} 8250.nr_uarts=0"; fi
     if linux ($disk,gpt$boot_number)/vmlinuz ${formatArgsBeforeConsoles(isVerified)} $consoles corium.mode=disk corium.slot=$1 corium.installation=$installation corium.roothash=$roothash corium.hashoffset=$hashoffset corium.part.esp=$part_esp corium.part.boot=$part_boot corium.part.root=$part_root corium.part.state=$part_state $mirror corium.part.data=$part_data $args $rescue; then
       initrd ($disk,gpt$boot_number)/initrd
     else
@@ -244,6 +253,10 @@ if [ "$state_other" = "good" ]; then
 fi
 menuentry "Corium rescue menu (slot $slot)" --unrestricted {
   set rescue="${RESCUE_ARGS}"
+  start $slot $other
+}
+menuentry "Corium (slot $slot) ${BASIC_CONSOLE_TITLE}" --unrestricted {
+  set basic=1
   start $slot $other
 }
 `;
@@ -350,6 +363,11 @@ if [ -n "$installed" ]; then
 fi
 menuentry "Corium ${image.version} rescue menu: renew or repair what is installed" --id rescue --unrestricted {
   set rescue="${RESCUE_ARGS}"
+  start_live
+}
+menuentry "Corium ${image.version} ${BASIC_CONSOLE_TITLE}" --id basic --unrestricted {
+  set consoles="console=tty0"
+  set args="${BASIC_CONSOLE_ARGS} $args"
   start_live
 }
 `;

@@ -110,6 +110,7 @@ describe("consoles", () => {
         generateConsoles(cmdline, target, types, target === "corium-locked");
       expect(generate("corium.serial=off")).toEqual(["tty1"]);
       expect(generate("console=ttyS0 corium.serial=off console=ttyS1")).toEqual(["tty1", "ttyS1"]);
+      expect(generate("corium.serial=off 8250.nr_uarts=0 console=ttyS1")).toEqual(["tty1"]);
       expect(generate("console=tty0")).toContain("ttyS0");
     },
   );
