@@ -25,3 +25,7 @@ export interface SupportArchivePart {
 }
 
 export const SUPPORT_PART_BUDGET_BYTES = 4 * 1024 * 1024;
+
+/** This file has the last lines of the kernel's log from its most recent panics. */
+export const KERNEL_PANIC_LOG_PATH = "/var/log/kernel-panic.log";
+export const KERNEL_PANIC_PART_NAME = "journal/kernel-panic.log";

@@ -7,6 +7,8 @@ import type { JournalSelector } from "../logs/argv.ts";
 import { JOURNAL_PAGE_LINES, readJournalPage } from "../logs/journal.ts";
 import { KERNEL_LOG_SOURCE } from "../../api/activity.ts";
 import {
+  KERNEL_PANIC_LOG_PATH,
+  KERNEL_PANIC_PART_NAME,
   type SupportPartContent,
   SUPPORT_PART_BUDGET_BYTES,
   type SupportArchivePart,
@@ -71,6 +73,7 @@ export function listMachineSupportParts(
       name: `journal/${name}.log`,
       read: () => journalText(host, source),
     })),
+    { name: KERNEL_PANIC_PART_NAME, read: () => kernelPanicText(host) },
     ...partsFromTable(TOOLS, (name, line) => ({
       name: `machine/${name}.txt`,
       read: async () => toolText(await host.exec({ argv: line.split(" "), ...limits })),
@@ -125,6 +128,12 @@ async function fileText({ files }: Host, path: string): Promise<{ readonly text:
   const text = await files.readText(path, { maxBytes: FILE_BYTES });
   if (!text.ok) throw new Error(text.error.message);
   return { text: text.value };
+}
+
+async function kernelPanicText(host: Host): Promise<SupportPartContent> {
+  const stat = await host.files.stat(KERNEL_PANIC_LOG_PATH);
+  if (stat.ok && stat.value === null) return { text: "no kernel panic was recorded\n" };
+  return fileText(host, KERNEL_PANIC_LOG_PATH);
 }
 
 /** Keeps the output of a failing tool, because on a broken node that output is the evidence. */

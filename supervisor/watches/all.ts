@@ -34,6 +34,7 @@ import { createNodeMembershipWatcher } from "./membership-watch.ts";
 import { createSystemMirrorWatcher } from "./mirror-watch.ts";
 import { createEtcdPeerAddressWatcher } from "./move-watch.ts";
 import { createOverlayWatcher } from "./overlay-watch.ts";
+import { createKernelPanicWatcher } from "./panic-watch.ts";
 import { createControllerAddressWatcher } from "./controller-addresses-watch.ts";
 import { createDatabasePruneWatcher } from "./prune-watch.ts";
 import { createRestoredWorkloadWatcher } from "../restore/workload-watch.ts";
@@ -171,7 +172,11 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       // On a machine that is not a Corium node, arrays and overlays belong to someone else. A clone must not run the
       // cluster watches, because it would act under the original's identity.
       const onNode = where.isNode
-        ? [arrays, ...(where.isOwnBoard ? [...Object.values(ownMachineWatches), daemon.bootloader] : [])]
+        ? [
+            arrays,
+            createKernelPanicWatcher(daemon),
+            ...(where.isOwnBoard ? [...Object.values(ownMachineWatches), daemon.bootloader] : []),
+          ]
         : [];
       await Promise.all(
         [...onNode, config, unlockRecord, createDatabasePruneWatcher(daemon)].map(async (each) => each?.watch(signal)),

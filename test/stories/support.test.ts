@@ -250,6 +250,7 @@ test("the archive contains none of the secrets planted all over the node", async
       );
     }
   }
+  machine.put("/var/log/kernel-panic.log", messages.join("\n"));
   machine.programs.set("journalctl", journal.journalctl);
   machine.programs.set("lsblk", () => "NAME\nvda\n");
   machine.programs.set("wg", () => ({ stdout: "interface: wg0\n", stderr: messages.join("\n"), exitCode: 1 }));
@@ -286,6 +287,7 @@ test("the archive contains none of the secrets planted all over the node", async
     "journal/k0s.log",
     "journal/corium.log",
     "journal/boot.log",
+    "journal/kernel-panic.log",
   ]) {
     expect([name, archive[name]?.includes("saw <secret> here")]).toEqual([name, true]);
   }
