@@ -106,7 +106,7 @@ export interface BootFacts {
     readonly state: string;
     readonly data: string;
   };
-  /** True if the system is on RAID arrays across two disks. `partUuids` then describes the disk that GRUB read. */
+  /** True if the system is on RAID arrays across two disks. `partUuids` then describes the disk that was booted. */
   readonly isMirrored?: boolean;
   /** Present if the state and data partitions are encrypted. */
   readonly encryption?: {

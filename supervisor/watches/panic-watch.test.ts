@@ -17,7 +17,7 @@ function createNode() {
     events: () => state.events.last(10).map(({ message }) => message),
     start: (used: Host = host) => createKernelPanicWatcher({ host: used, state, paths, emit: () => undefined }).round(),
     /** Stores a chunk under the name that systemd-pstore gives to an EFI record. */
-    putChunk(seconds: number, part: number, lines: string): string {
+    putChunk: (seconds: number, part: number, lines: string): string => {
       const path = `${ARCHIVE}/${seconds}/001/dmesg-efi_pstore-${seconds}0${part}001`;
       host.put(path, `Panic#1 Part${part}\n${lines}`);
       host.put(`${ARCHIVE}/${seconds}/001/dmesg.txt`, "the same lines");

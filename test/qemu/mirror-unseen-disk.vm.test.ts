@@ -5,10 +5,10 @@
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { randomBytes, randomUUID } from "node:crypto";
-import { closeSync, mkdtempSync, openSync, rmSync, writeSync } from "node:fs";
+import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { BootEnv } from "../../boot/bootenv.ts";
+import { type BootEnv, createInitialBootEnv, encodeBootEnv } from "../../boot/bootenv.ts";
 import { partitionNumberForRole } from "../../boot/mirror/parse.ts";
 import { deriveSystemArrayUuid, getSystemArrayName, MIRRORED_PARTITION_ROLES } from "../../boot/uuids.ts";
 import { buildInstalledDiskImage } from "../../iso/build/disk.ts";
@@ -78,7 +78,7 @@ const describeMachine = (unseen: string, seen: string): VmOptions => ({
 const readCmdline = (machine: VmOptions): Promise<string> =>
   withVm(machine, async (vm) => (await vm.console.expect(/Kernel command line: .*norandmaps/, BOOT_MS))[0]);
 
-test("boots from the other disk, and then offers no fallback to the outdated one", async () => {
+test("boots from the other disk, which GRUB chooses from then on", async () => {
   const [first, second] = await writeMirror();
   const esp = (await runHostTool(["sfdisk", "--part-uuid", second, "2"])).trim().toLowerCase();
   await withVm(describeMachine(first, second), async ({ console, shell }) => {
@@ -93,6 +93,16 @@ test("boots from the other disk, and then offers no fallback to the outdated one
   const cmdline = await readCmdline(describeMachine(first, second));
   expect(cmdline).toContain(` corium.part.esp=${esp} `);
   expect(cmdline).not.toContain("corium.part.twin");
+});
+
+test("offers no fallback to a disk with an older boot environment", async () => {
+  const [first, second] = await writeMirror();
+  const fresh = createInitialBootEnv(INSTALLATION);
+  const file = join(directory, "env");
+  writeFileSync(file, encodeBootEnv({ ...fresh, generation: fresh.generation + 1 }));
+  const espSector = /first2 : start= *(\d+)/.exec(await runHostTool(["sfdisk", "--dump", first]))?.[1];
+  await runHostTool(["mcopy", "-o", "-i", `${first}@@${Number(espSector) * 512}`, file, "::corium/env"]);
+  expect(await readCmdline(describeMachine(first, second))).not.toContain("corium.part.twin");
 });
 
 test("offers no fallback in a trial boot", async () => {
