@@ -35,6 +35,7 @@ const commands: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
   schema: async () => (await import("./offline/offline.main.ts")).schemaCommand,
   serve: async () => (await import("./supervisor/server/serve.main.ts")).serveCommand,
   "serve-locked": async () => (await import("./supervisor/server/locked/serve-locked.main.ts")).serveLockedCommand,
+  "site-address": async () => (await import("./supervisor/node/site-address.main.ts")).siteAddressCommand,
   "stop-containers": async () => (await import("./supervisor/node/stop-containers.main.ts")).stopContainersCommand,
   trial: async () => (await import("./supervisor/upgrade/trial.main.ts")).trialBootCommand,
   validate: async () => (await import("./offline/offline.main.ts")).validateCommand,

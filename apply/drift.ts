@@ -11,7 +11,7 @@ export interface ObservedFile {
 
 export interface ObservedUnit {
   readonly name: string;
-  readonly status: Pick<UnitStatus, "loadState" | "activeState" | "unitFileState">;
+  readonly status: Pick<UnitStatus, "loadState" | "activeState" | "unitFileState" | "hasJob">;
   /** True if the k0s unit runs a different command than it was installed with. */
   readonly isOther?: boolean;
   /** True if a running operation may have stopped the unit or delayed its start. */
@@ -109,7 +109,7 @@ function describeUnitDrift({ status, isOther, mayBeStopped }: ObservedUnit): str
   if (loadState === "masked") return "is masked";
   if (isOther === true) return "runs a different command than it was installed with";
   if (unitFileState !== "enabled") return `is ${unitFileState || "not enabled"}, expected enabled`;
-  return NOT_STOPPED_STATES.has(activeState) || mayBeStopped === true
+  return NOT_STOPPED_STATES.has(activeState) || mayBeStopped === true || status.hasJob === true
     ? undefined
     : `is ${activeState}, expected active`;
 }

@@ -90,6 +90,7 @@ export function buildStatusRows(
       "kubernetes",
       escapeControlChars(kubernetes.version),
       `${escapeControlChars(kubernetes.service)} ${kubernetes.active ? "active" : paint("not active", "red")}`,
+      kubernetes.held !== undefined && escapeControlChars(kubernetes.held),
       formatNodeReadiness(kubernetes, paint),
       kubernetes.standIn === true && paint("SIMULATOR for tests, not Kubernetes", "yellow"),
     );

@@ -190,6 +190,8 @@ export interface UnitStatus {
   readonly restarts: number;
   readonly result: string;
   readonly mainPid: number;
+  /** True if a job is queued for the unit. An inactive unit then waits for the units that it is ordered after. */
+  readonly hasJob?: true;
   /**
    * The start time of the unit's main process, on this boot's monotonic clock. Absent if there has been no such
    * process.

@@ -22,6 +22,10 @@ test("reports a unit's start time in milliseconds since boot, and omits it if th
   expect(parseUnitStatus("ExecMainStartTimestampMonotonic=0\n").startedMs).toBeUndefined();
 });
 
+test("reports a queued job", () => {
+  expect(["Job=127\n", "Job=\n"].map((text) => parseUnitStatus(text).hasJob)).toEqual([true, undefined]);
+});
+
 test("enable persists the symlinks that systemctl created, but only on success", async () => {
   const fake = fakeHost({
     programs: {

@@ -12,7 +12,7 @@ const START_TIMEOUT_MS = 15 * 60_000;
  */
 const RELOAD_TIMEOUT_MS = 200_000;
 const PROPERTIES =
-  "LoadState,ActiveState,SubState,UnitFileState,NRestarts,Result,MainPID,ExecMainStartTimestampMonotonic";
+  "LoadState,ActiveState,SubState,UnitFileState,NRestarts,Result,MainPID,ExecMainStartTimestampMonotonic,Job";
 
 export function createRealSystemd(exec: Exec, files: Pick<Files, "keep">): Systemd {
   const systemctl = async (args: readonly string[], timeoutMs = 60_000): Promise<Result<string, AppError>> => {
@@ -74,6 +74,7 @@ export function parseUnitStatus(text: string): UnitStatus {
     restarts: Number(values.get("NRestarts") ?? 0),
     result: values.get("Result") ?? "",
     mainPid: Number(values.get("MainPID") ?? 0),
+    ...(Number(values.get("Job")) > 0 && { hasJob: true }),
     ...(startedMs > 0 ? { startedMs } : {}),
   };
 }

@@ -17,11 +17,11 @@ import {
   TIMESYNCD_CONFIG_FILE,
 } from "../../render/network.ts";
 
-const NETWORKD = "systemd-networkd.service";
+export const NETWORKD = "systemd-networkd.service";
 /** A switch with spanning tree blocks traffic for 30 s after a link comes up, and DHCP has backed off by then. */
 const LINKS_UP_TIMEOUT_MS = 90_000;
 /** networkd responds before it has acted, so for a moment the links still have their old configuration. */
-const SETTLE_MS = 2_000;
+export const SETTLE_MS = 2_000;
 
 export const networkLinkChangeHooks: FileChangeHooks = {
   /**
@@ -123,7 +123,7 @@ const restartOnChange = (unit: string, file: string): FileChangeHooks => ({
 export const dnsConfigChangeHooks = restartOnChange("systemd-resolved.service", RESOLVED_CONFIG_FILE);
 export const ntpConfigChangeHooks = restartOnChange("systemd-timesyncd.service", TIMESYNCD_CONFIG_FILE);
 
-async function runCommand(host: Host, argv: readonly string[]): Promise<Result<void, AppError>> {
+export async function runCommand(host: Host, argv: readonly string[]): Promise<Result<void, AppError>> {
   const result = await host.exec({ argv, timeoutMs: 60_000 });
   if (result.exitCode === 0) return ok(undefined);
   return fail("network", `${argv.join(" ")} failed: ${result.failure ?? result.stderr.trim()}`);

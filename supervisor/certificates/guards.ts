@@ -25,7 +25,7 @@ function isActivatedByRestart({ code, path = "" }: ConfigReason): boolean {
   return K0S_PATH.test(path) || findConfigPartForPath(path)?.notice === "restart-k0s";
 }
 
-export function checkNoPendingChange(reasons: readonly ConfigReason[]): Result<void, AppError> {
+export function checkNoPendingChange(reasons: readonly ConfigReason[], outage?: string): Result<void, AppError> {
   const change = reasons.find(isActivatedByRestart);
   if (change !== undefined) {
     return fail("certificate", `restarting k0s would also activate a change: ${change.message}`, {
@@ -33,7 +33,8 @@ export function checkNoPendingChange(reasons: readonly ConfigReason[]): Result<v
     });
   }
   const missing = reasons.find(({ code }) => ["address-changed", "mount-changed", "link-changed"].includes(code));
-  return missing === undefined ? ok(undefined) : fail("certificate", `k0s might not start again: ${missing.message}`);
+  const cause = missing?.message ?? outage;
+  return cause === undefined ? ok(undefined) : fail("certificate", `k0s might not start again: ${cause}`);
 }
 
 export function checkClockAndAuthorities(

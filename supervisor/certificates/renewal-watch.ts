@@ -58,7 +58,7 @@ export interface RenewalWatchDependencies
   extends RenewalDependencies, Pick<WatcherDependencies, "memoryPath" | "emit"> {
   /** Returns undefined until the node is in service. */
   readonly document: () => Document | undefined;
-  readonly readConfig: () => Promise<{ readonly reasons: readonly ConfigReason[] }>;
+  readonly readConfig: () => Promise<{ readonly reasons: readonly ConfigReason[]; readonly outage?: string }>;
 }
 
 export interface RenewalWatcher extends Watcher {
@@ -187,7 +187,9 @@ async function checkNode({ watch, memory, due }: Attempt): Promise<Result<void, 
   }
   const expiries = await readCertificateExpiries(host, paths, state);
   const clock = checkClockAndAuthorities(expiries, host.clock.nowMs(), state.meta.timeFloorMs());
-  return clock.ok ? checkNoPendingChange((await watch.readConfig()).reasons) : clock;
+  if (!clock.ok) return clock;
+  const { reasons, outage } = await watch.readConfig();
+  return checkNoPendingChange(reasons, outage);
 }
 
 /** In the last days, a cluster that does not respond or has no quorum to spare no longer postpones the restart. */

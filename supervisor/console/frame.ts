@@ -80,6 +80,7 @@ export function renderFullStatusLines(view: ConsoleView): readonly string[] {
   return [
     ...renderIdentity(view, renderRole(view.node)),
     ...renderDiskMove(view),
+    ...renderCheck(view.node, "network"),
     ...renderCheck(view.node, "stood down"),
     ...renderCheck(view.node, "clock"),
     ...renderWork(view),
@@ -306,7 +307,7 @@ const renderVolumes = (node: NodeAnswer | undefined): string[] =>
     .map(({ name, state }) => `volume: ${name} is ${state}${state === "locked" ? "; press u to unlock it" : ""}`);
 
 /** Renders a failed health check that keeps k0s from starting. Its message tells the operator what to do. */
-const renderCheck = (node: NodeAnswer | undefined, check: "address" | "clock" | "stood down"): string[] =>
+const renderCheck = (node: NodeAnswer | undefined, check: "address" | "clock" | "network" | "stood down"): string[] =>
   (node?.health.checks ?? [])
     .filter(({ name, ok }) => name === check && !ok)
     .map(({ message }) => `problem: ${message ?? check}`);

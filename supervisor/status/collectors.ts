@@ -8,7 +8,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { withoutOverlap } from "../../lib/wait/concurrency.ts";
 import { readFirewallStatus } from "../../provision/firewall/load.ts";
 import { FIREWALL_RULES_FILE } from "../../render/firewall/model.ts";
-import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
+import { listGlobalAddresses } from "../../provision/machine/facts.ts";
 import { readArrayReports } from "../../raid/run-steps.ts";
 import { readOverlayReports } from "../../wireguard/run-steps.ts";
 import type { OverlayWatchState } from "../../wireguard/watch.ts";
@@ -17,6 +17,7 @@ import { withArrayStartHint } from "../node/array-stopped.ts";
 import { readDiskHealthReport } from "../disk-health/report.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
 import { pollAndRecordOwnReadiness } from "../node/first-start.ts";
+import { createNetworkOutageReader, readLinks } from "../node/network-outage.ts";
 import type { StatusCollectors } from "./status.ts";
 import { readVipStatus } from "./vip-status.ts";
 import type { EncryptedVolumeService } from "../node/volumes.ts";
@@ -45,6 +46,13 @@ export function createStatusCollectors(
   },
 ): StatusCollectors {
   const system = boot?.isMirrored === true ? listExpectedSystemArrays(boot.installation ?? "") : [];
+  const probeLinks = withoutOverlap(() => readLinks(host));
+  let sharedProbe: ReturnType<typeof readLinks> | undefined;
+  /** The collectors of one status start together, and must agree on the state of the links. */
+  const links = (): ReturnType<typeof readLinks> => {
+    queueMicrotask(() => (sharedProbe = undefined));
+    return (sharedProbe ??= probeLinks());
+  };
   return withoutOverlappingProbes({
     async arrays(document) {
       const levels = new Map(document?.raid.map((raid) => [raid.name, raid]));
@@ -81,12 +89,8 @@ export function createStatusCollectors(
       return readFirewallStatus(host, isExpected ? { enabled: document?.firewall !== undefined } : undefined);
     },
     ha: (document) => readVipStatus(host, document, vip()),
-    async addresses() {
-      const result = await host.exec({ argv: ["ip", "-j", "-d", "addr"], timeoutMs: 5_000 });
-      const links = parseIpLinks(result.stdout);
-      if (!links.ok || links.value.length === 0) return undefined;
-      return links.value.flatMap((link) => listGlobalAddresses(link).map(({ address }) => address));
-    },
+    addresses: async () => (await links())?.flatMap((link) => listGlobalAddresses(link).map(({ address }) => address)),
+    outage: createNetworkOutageReader(state, links),
     hardware,
     readiness: (document) => pollAndRecordOwnReadiness(host, state, document?.role),
   });
@@ -102,5 +106,4 @@ const withoutOverlappingProbes = (collectors: StatusCollectors): StatusCollector
   firewall: withoutOverlap((document) => collectors.firewall(document)),
   ha: withoutOverlap((document) => collectors.ha(document)),
   readiness: withoutOverlap((document) => collectors.readiness(document)),
-  addresses: withoutOverlap(() => collectors.addresses()),
 });

@@ -29,6 +29,7 @@ import { createLastValueCache } from "../../lib/core/memoize.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
+import type { NetworkOutage } from "../../provision/network/outage.ts";
 import { toSecretFetchAttempt } from "../../provision/machine/secrets.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import type { OperationKind } from "../../api/records.ts";
@@ -42,13 +43,17 @@ import {
 } from "../node/recorded-node.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
-export type ConfigStatus = Pick<ConfigStatusAnswer, "state" | "reasons">;
+export type ConfigStatus = Pick<ConfigStatusAnswer, "state" | "reasons"> & {
+  /** What the network lacks. This is no difference from the document, but k0s could not start again meanwhile. */
+  readonly outage?: string;
+};
 
 /** Facts about the machine that other collectors have already read. */
 export interface ObservedNodeFacts extends Pick<ObservedNodeConfig, "arrays" | "mounts" | "links" | "firewall"> {
   readonly hostname: string;
   /** The node's addresses without prefix length, or undefined if they cannot be read. */
   readonly addresses?: readonly string[] | undefined;
+  readonly outage?: NetworkOutage | undefined;
   readonly k0sVersion?: string | undefined;
 }
 
@@ -114,7 +119,7 @@ export function createConfigStatusReader(
       );
     }
     const gone = facts.addresses === undefined ? [] : findLostNodeAddresses(baseline.addresses, facts.addresses);
-    if (gone.length > 0) reasons.push(addressChangedReason(gone));
+    if (gone.length > 0 && facts.outage?.isCertain !== true) reasons.push(addressChangedReason(gone));
     if (state.meta.get("moved-in-boot") === state.bootId) reasons.push(MOVED_REASON);
     if (facts.k0sVersion !== undefined && facts.k0sVersion !== baseline.k0sVersion) {
       reasons.push(k0sVersionChangedReason(facts.k0sVersion, baseline.k0sVersion));
@@ -169,7 +174,11 @@ export function createConfigStatusReader(
     ]);
     const driftedReasons = [...machineReasons, ...nodeReasons];
     const found = pendingReasons.length > 0 ? "pending" : driftedReasons.length > 0 ? "drifted" : "in-sync";
-    return { state: found, reasons: [...pendingReasons, ...driftedReasons] };
+    return {
+      state: found,
+      reasons: [...pendingReasons, ...driftedReasons],
+      ...(facts.outage && { outage: facts.outage.message }),
+    };
   };
 }
 

@@ -14,6 +14,7 @@ import { formatRaidMemberCount } from "../../raid/report.ts";
 import { DATASTORE_ALARM_CHECK_NAME } from "../../api/messages/datastore.ts";
 import { CLUSTER_SPLIT_CHECK_NAME, ETCD_QUORUM_CHECK_NAME } from "../../api/messages/etcd-health.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
+import type { NetworkOutage } from "../../provision/network/outage.ts";
 import { findSpaceProblems } from "../space/plan.ts";
 
 type Check = NodeAnswer["health"]["checks"][number];
@@ -37,6 +38,7 @@ export interface NodeHealthInputs {
   readonly addons: NonNullable<NodeAnswer["addons"]>;
   /** Addresses that the node was bootstrapped with but no longer has. */
   readonly gone: readonly string[];
+  readonly outage?: NetworkOutage | undefined;
   /** Set if the node has lost its cluster membership. The text says since when and how to recover. */
   readonly lost: string | undefined;
   /** One message for each certificate that has expired or will soon. */
@@ -78,6 +80,7 @@ export function evaluateNodeHealthChecks(inputs: NodeHealthInputs): readonly Che
     const { kubernetes } = inputs;
     // A full disk comes first, because it causes many of the failures below.
     for (const problem of findSpaceProblems(inputs.space ?? [], kubernetes)) checks.push({ ...problem, ok: false });
+    if (inputs.outage !== undefined) checks.push({ name: "network", ok: false, message: inputs.outage.message });
     const isActive = kubernetes?.active === true;
     const missingPrerequisites = [
       ...inputs.gone,
@@ -123,7 +126,7 @@ export function evaluateNodeHealthChecks(inputs: NodeHealthInputs): readonly Che
     checks.push({ name: "encryption", ok: message === "", ...(message !== "" && { message }) });
   }
   if (!isServing) return checks;
-  if (inputs.gone.length > 0) {
+  if (inputs.gone.length > 0 && inputs.outage?.isCertain !== true) {
     const message = `this node was bootstrapped with ${inputs.gone.join(", ")}, which is no longer assigned to it, so k0s cannot start; restore the address (a static address or a DHCP reservation), or ${MOVE_NODE_HINT}`;
     checks.push({ name: "address", ok: false, message });
   }

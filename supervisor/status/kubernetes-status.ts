@@ -5,6 +5,7 @@ import { isAwaitingAutoRestart } from "../../k0s/service/exits.ts";
 import type { K0sStanding } from "../../k0s/status.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
+import type { NetworkOutage } from "../../provision/network/outage.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
 import { readK0sBlockReason } from "../node/k0s-hold.ts";
@@ -21,6 +22,7 @@ export async function readKubernetesStatus(
   { host, paths, state, collectors }: KubernetesStatusSources,
   document: Document | undefined,
   readVersion: () => Promise<string | undefined>,
+  outage?: Promise<NetworkOutage | undefined>,
 ): Promise<K0sStanding | undefined> {
   const unit = document?.role === "worker" ? "k0sworker" : "k0scontroller";
   const service = `${unit}.service`;
@@ -33,7 +35,11 @@ export async function readKubernetesStatus(
     isActive ? awaitStatusPart(collectors.readiness(document), undefined) : undefined,
     isAwaitingAutoRestart(status.value) ? awaitStatusPart(readK0sExitReason(host, unit), undefined) : undefined,
   ]);
-  const holdReason = isActive ? undefined : await awaitStatusPart(readK0sBlockReason(host, paths), undefined);
+  const awaited = status.value.hasJob === true && status.value.activeState === "inactive" ? await outage : undefined;
+  const holdReason = isActive
+    ? undefined
+    : ((await awaitStatusPart(readK0sBlockReason(host, paths), undefined)) ??
+      (awaited?.isCertain === true ? awaited.message : undefined));
   const version = reportedVersion ?? state.baseline.get()?.k0sVersion;
   if (version === undefined) return undefined;
   return {

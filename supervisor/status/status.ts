@@ -40,6 +40,7 @@ import {
 } from "./fields.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { type ClusterMembershipLoss, formatMembershipLoss } from "./membership-status.ts";
+import type { NetworkOutageReader } from "../node/network-outage.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
 import { readKubernetesStatus } from "./kubernetes-status.ts";
 import { readImageRelease } from "../../lib/bundle/read-release.ts";
@@ -68,6 +69,7 @@ export interface StatusCollectors {
   ha(document: Document | undefined): Promise<NodeAnswer["ha"]>;
   /** Returns the machine's current addresses without prefix length, or undefined if they cannot be read. */
   addresses(): Promise<readonly string[] | undefined>;
+  readonly outage?: NetworkOutageReader;
   /** Returns the readiness that Kubernetes reports for this Node, or undefined if no kubelet has joined. */
   readiness(document: Document | undefined): Promise<NodeReadiness | undefined>;
   /** Returns the hardware summary. */
@@ -149,6 +151,8 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     if (state.claim.get() === undefined) return "maintenance";
     return input.boot?.mode === "live" ? "live" : "provisioning";
   };
+  const readOutage = async (document: Document | undefined) =>
+    collectors.outage && awaitStatusPart(collectors.outage(document), undefined);
   const readConfig = createConfigStatusReader(input);
   const configStatus = async (facts: Omit<ObservedNodeFacts, "k0sVersion">): Promise<ConfigStatus> => {
     const running = state.operations.running();
@@ -178,6 +182,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const pendingEncryption = input.encryption && awaitStatusPart(input.encryption.status(), null);
     const pendingBackup = awaitStatusPart(readBackups(document), null);
     const pendingVolumeBackup = awaitStatusPart(readVolumeBackups(document), null);
+    const pendingOutage = readOutage(document);
     const [
       digest,
       bootstrap,
@@ -197,7 +202,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
         state.handover.done()?.stack,
       ),
       isInService() ? ("done" as const) : input.bootstrap.state(),
-      readKubernetesStatus(input, document, readK0sVersion).catch(() => undefined),
+      readKubernetesStatus(input, document, readK0sVersion, pendingOutage).catch(() => undefined),
       collectList("arrays", collectors.arrays(document)),
       collectList("mounts", collectors.mounts(document)),
       collectList("volumes", collectors.volumes(document)),
@@ -220,6 +225,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const encryptionResult = await pendingEncryption;
     const encryption = encryptionResult?.ok === true ? encryptionResult.value : undefined;
     if (input.encryption !== undefined && encryption === undefined) unread.push("encryption");
+    const outage = await pendingOutage;
     const config = await configStatus({
       hostname: machine.hostname,
       arrays,
@@ -227,6 +233,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       links: overlay,
       firewall,
       addresses,
+      outage,
     });
     const nowMs = host.clock.nowMs();
     const phase = phaseOf(bootstrap);
@@ -251,6 +258,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       firewall,
       ha,
       addons,
+      outage,
       lost: formatMembershipLoss(input.lost?.() ?? {}),
       healthProblems: [
         ...(input.healthProblems?.() ?? []),
@@ -363,15 +371,16 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       // Without a baseline there is nothing to compare the machine with.
       if (state.baseline.get() === undefined) return { state: "unconfigured", reasons: [] };
       const document = readKnown()?.document;
-      const [{ hostname }, arrays, mounts, links, firewall, addresses] = await Promise.all([
+      const [{ hostname }, arrays, mounts, links, firewall, addresses, outage] = await Promise.all([
         readHostnameAndOsInfo(host),
         awaitStatusPart(collectors.arrays(document), []),
         awaitStatusPart(collectors.mounts(document), []),
         awaitStatusPart(collectors.overlay(document), []),
         awaitStatusPart(collectors.firewall(document), undefined),
         awaitStatusPart(collectors.addresses(), undefined),
+        readOutage(document),
       ]);
-      return configStatus({ hostname, arrays, mounts, links, firewall, addresses });
+      return configStatus({ hostname, arrays, mounts, links, firewall, addresses, outage });
     },
     node,
     recent: snapshots.recent,

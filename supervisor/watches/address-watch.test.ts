@@ -22,6 +22,9 @@ async function runTimeline(plan: readonly (readonly [seconds: number, ...address
     state,
     recorded: () => recorded,
     isChanging: () => false,
+    describeOutage: async () =>
+      host.text("/proc/net/fib_trie") === trie() ? "waiting for a carrier on eno1" : undefined,
+    onChange: () => {},
     memoryPath: "/run/corium/addresses.json",
     emit: () => {},
   };
@@ -40,6 +43,17 @@ test("reports a lost address once, and its return", async () => {
     "address-back: address 192.0.2.2 is assigned to this node again",
   ]);
   expect(calls.filter((call) => call.startsWith("exec"))).toEqual([]);
+});
+
+test("reports a pulled cable as such, and the address as lost only if another lease follows", async () => {
+  const { said } = await runTimeline([[100], [300, "192.0.2.2"], [400], [600, "192.0.2.77"], [700, "192.0.2.77"]]);
+  const unavailable = "address-gone: address 192.0.2.2 is unavailable: waiting for a carrier on eno1";
+  expect(said).toEqual([
+    unavailable,
+    "address-back: address 192.0.2.2 is assigned to this node again",
+    unavailable,
+    expect.stringContaining("address 192.0.2.2 is not assigned to any interface"),
+  ]);
 });
 
 test("ignores an address that arrives late at boot or disappears briefly", async () => {

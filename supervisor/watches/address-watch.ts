@@ -1,9 +1,10 @@
 /**
- * Reports when an address that the node was bootstrapped with disappears or returns. The watch reads /proc and runs no
- * programs.
+ * Reports when an address that the node was bootstrapped with disappears or returns. The watch reads /proc, and runs a
+ * program only while an address is missing.
  */
 import { isAddressAssignedHere } from "../../k0s/vip/probe.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
+import type { NewEvent } from "../../state/model.ts";
 import {
   createWatcherStateStore,
   recordWatcherEvents,
@@ -17,13 +18,18 @@ export interface AddressWatchDependencies extends WatcherDependencies {
   readonly recorded: () => RecordedNodeIps;
   /** Returns true during an apply. The apply may move the node, so the recorded addresses may be out of date. */
   readonly isChanging: () => boolean;
+  /** Returns what the network lacks, if that explains why an address is missing. */
+  readonly describeOutage: () => Promise<string | undefined>;
+  readonly onChange: () => void;
 }
 
+const OUTAGE = "outage";
 const POLL_MS = 15_000;
 /** A booting machine needs time to get its addresses. */
 const BOOT_GRACE_MS = 60_000;
 
 export function createAddressWatcher(watch: AddressWatchDependencies): Watcher {
+  /** Holds the addresses that were reported as missing, and `OUTAGE` if the report blamed the network. */
   const memory = createWatcherStateStore<readonly string[]>(watch, []);
   let before: readonly string[] = [];
   async function poll(): Promise<void> {
@@ -32,15 +38,19 @@ export function createAddressWatcher(watch: AddressWatchDependencies): Watcher {
     const reported = memory.value.filter((address) => Object.values(watch.recorded()).includes(address));
     const gone = await findMissingAddresses(watch);
     // An address must be missing twice, because it may disappear briefly while a DHCP lease is renewed.
-    const confirmed = gone.filter((address) => before.includes(address));
+    const next = gone.filter((address) => before.includes(address) || reported.includes(address));
     before = gone;
     if (watch.host.clock.monotonicMs() < BOOT_GRACE_MS) return;
-    const next = [
-      ...reported.filter((each) => gone.includes(each)),
-      ...confirmed.filter((each) => !reported.includes(each)),
+    const outage = next.length === 0 ? undefined : await watch.describeOutage();
+    // If the network returns with another lease, the address is lost after all.
+    const isCauseNew = memory.value.includes(OUTAGE) !== (outage !== undefined);
+    const events = [
+      ...next.filter((each) => isCauseNew || !reported.includes(each)).map((each) => goneEvent(each, outage)),
+      ...reported.filter((each) => !next.includes(each)).map(backEvent),
     ];
-    reportChanges(watch, reported, next);
-    memory.value = next;
+    recordWatcherEvents(watch, ...events);
+    memory.value = outage === undefined ? next : [...next, OUTAGE];
+    if (events.length > 0) watch.onChange();
   }
   return createWatcher(watch, { poll, memory, pollMs: POLL_MS, failure: "failed to check the node's addresses" });
 }
@@ -52,16 +62,15 @@ async function findMissingAddresses({ host, recorded }: AddressWatchDependencies
   return gone;
 }
 
-function reportChanges(watch: AddressWatchDependencies, before: readonly string[], now: readonly string[]): void {
-  for (const address of now.filter((each) => !before.includes(each))) {
-    const message = `address ${address} is not assigned to any interface; this node was bootstrapped with it, and k0s cannot start without it`;
-    recordWatcherEvents(watch, { kind: "address-gone", severity: "error", message });
-  }
-  for (const address of before.filter((each) => !now.includes(each))) {
-    recordWatcherEvents(watch, {
-      kind: "address-back",
-      severity: "info",
-      message: `address ${address} is assigned to this node again`,
-    });
-  }
+function goneEvent(address: string, outage: string | undefined): NewEvent {
+  if (outage !== undefined)
+    return { kind: "address-gone", severity: "warning", message: `address ${address} is unavailable: ${outage}` };
+  const message = `address ${address} is not assigned to any interface; this node was bootstrapped with it, and k0s cannot start without it`;
+  return { kind: "address-gone", severity: "error", message };
 }
+
+const backEvent = (address: string): NewEvent => ({
+  kind: "address-back",
+  severity: "info",
+  message: `address ${address} is assigned to this node again`,
+});

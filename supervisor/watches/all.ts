@@ -102,6 +102,11 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       ...ports("addresses.json"),
       recorded: () => state.baseline.get()?.addresses ?? {},
       isChanging: () => state.operations.running()?.kind === "apply",
+      describeOutage: async () => {
+        const { outage, reasons } = await daemon.config.read();
+        return reasons.some(({ code }) => code === "address-changed") ? undefined : outage;
+      },
+      onChange: config.wake,
     }),
     clock: createClockWatcher(ports("clock.json")),
     move: createEtcdPeerAddressWatcher({ host, state, emit }),
