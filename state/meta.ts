@@ -61,6 +61,7 @@ export type StateMetadataKey =
    */
   | "releases"
   | "trial"
+  | "network-trials"
   /** The last restore, and the controllers that existed before it (state/restored.ts). */
   | "restored"
   /** The machine whose volumes the first boot restores (state/volume-restore.ts). */

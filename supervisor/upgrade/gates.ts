@@ -4,12 +4,10 @@
  */
 import type { Document } from "../../config/document.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
-import { queryNodeReadiness } from "../../k0s/membership/query.ts";
-import { readK0sExitReason, readK0sStatus, k0sServiceName } from "../../k0s/service/control.ts";
+import { readK0sExitReason, k0sServiceName } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { OperationHandle } from "../../state/runner.ts";
-import { findKubeletIdentity } from "../node/first-start.ts";
 import { findKubernetesRegressions, findPreStartRegressions } from "./regressions.ts";
 import {
   computeBootTimeMs,
@@ -26,8 +24,6 @@ const STEADY_MS = 60_000;
 /** A unit that has restarted this many times since boot is considered to be crash-looping. */
 const LOOP_RESTARTS = 5;
 const API_UNIT = "corium-apid.service";
-/** The error code for a trial failure that is not caused by the release, such as unreachable controllers. */
-export const TRIAL_EXTERNAL_FAILURE_CODE = "outside";
 
 export interface TrialGateContext {
   readonly ports: HealthInspectionDependencies;
@@ -88,7 +84,7 @@ export async function waitForKubernetesHealthGate(
   const { host } = ports;
   const unit = k0sUnitNameOf(document);
   const checkCluster = createClusterCheck(context, document);
-  const passed = await waitForGate(context, "B", steadyMs, async () => {
+  return waitForGate(context, "B", steadyMs, async () => {
     const k0s = await host.systemd.status(k0sServiceName(unit));
     if (k0s.ok && k0s.value.restarts >= LOOP_RESTARTS && trial.before.cluster.silence === undefined) {
       const logOutput = await readK0sExitReason(host, unit);
@@ -98,27 +94,6 @@ export async function waitForKubernetesHealthGate(
     if (!preStart.ok) return preStart;
     return ok([...preStart.value, ...(await checkCluster())]);
   });
-  if (passed.ok || passed.error.code !== "timeout") return passed;
-  // If a running worker cannot reach any controller, that is not evidence against its release.
-  const [isExternal, preStart] = [
-    await isWorkerDisconnected(ports, document),
-    await checkPreStartHealth(context, document),
-  ];
-  return isExternal && preStart.ok && preStart.value.length === 0
-    ? fail(TRIAL_EXTERNAL_FAILURE_CODE, passed.error.message)
-    : passed;
-}
-
-async function isWorkerDisconnected(
-  { host, state }: HealthInspectionDependencies,
-  { role }: Document,
-): Promise<boolean> {
-  const status = await readK0sStatus(host);
-  if (!status.ok || status.value.role !== "worker" || status.value.isConnected === true) return false;
-  // k0s may connect through the node-local load balancer, which is a pod, so a dead kubelet also disconnects it. This
-  // request bypasses the load balancer.
-  const node = findKubeletIdentity(state, role)?.name;
-  return node === undefined || (await queryNodeReadiness(host, node, state.bootId))?.isReady === undefined;
 }
 
 /**

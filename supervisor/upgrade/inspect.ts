@@ -52,8 +52,9 @@ export async function readPreStartHealth(
   if (!network.ok) return network;
   const cmdline = await host.files.readText("/proc/cmdline");
   if (!cmdline.ok) return cmdline;
+  const isUplink = (link: NetworkLink): boolean => isPhysicalNic(link) || isVirtualUplink(link);
   const isOurs = (link: NetworkLink): boolean =>
-    isPhysicalNic(link) || isVirtualUplink(link) || document.wireguard.some(({ name }) => name === link.name);
+    isUplink(link) || document.wireguard.some(({ name }) => name === link.name);
   const links = network.value.links.filter((link) => isOurs(link) && link.isUp && listGlobalAddresses(link).length > 0);
   const present = links.flatMap((link) => listGlobalAddresses(link).map(({ address }) => address));
   const recorded = state.baseline.get()?.addresses ?? {};
@@ -63,6 +64,7 @@ export async function readPreStartHealth(
     hasDaemon: await hasDaemon(ports),
     hostname: (await readHostnameAndOsInfo(host)).hostname,
     links: links.map(({ name }) => name),
+    uplinks: network.value.links.filter(isUplink).map(({ name }) => name),
     addresses: findLostNodeAddresses(recorded, []).filter((address) => !missing.includes(address)),
     hasDefaultRoute: findDefaultRoute(network.value.routes) !== undefined,
     hasNameServer: (await readNameservers(host)).length > 0,

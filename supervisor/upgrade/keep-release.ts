@@ -49,6 +49,7 @@ export async function finalizeGoodTrialBoot(
   state.transaction(() => {
     writeSlotReleases(state, isOldReleaseAbandoned ? withFailedRelease(releases, abandoned) : releases);
     state.meta.remove("trial");
+    state.meta.remove("network-trials");
     run.end(outcome, { kind: "upgraded", severity: gateFailure === undefined ? "info" : "error", message });
   });
   await host.files.remove(trialFlagPath(paths.stateDir, to.slot));

@@ -6,7 +6,7 @@ import type { BootSlot } from "../../boot/bootenv.ts";
 import type { InstalledRelease } from "../../lib/bundle/model.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import type { PreUpgradeHealth } from "./regressions.ts";
+import type { HostHealthBeforeK0s, PreUpgradeHealth } from "./regressions.ts";
 
 export interface FailedRelease {
   readonly release: InstalledRelease;
@@ -76,6 +76,21 @@ export interface TrialBootRecord {
   readonly verdict?: { readonly reason: string; readonly isBlameless: boolean };
 }
 
+/** Counts the trial boots of a release that lacked the network (network-blame.ts). */
+export interface NetworkTrialsRecord {
+  readonly release: InstalledRelease;
+  readonly count: number;
+  /** The number of further trials that do not count, because the old release had no network either. */
+  readonly canceled: number;
+  /** Set until the old release has looked at the network. */
+  readonly unverified?: {
+    readonly from: ReleaseInSlot;
+    readonly ground: HostHealthBeforeK0s;
+    /** True if the release was listed as failed before this trial. */
+    readonly wasFailed: boolean;
+  };
+}
+
 type Store = Pick<NodeStateStore, "meta">;
 
 const MAX_FAILURES = 20;
@@ -132,6 +147,14 @@ export function readTrialRecord({ meta }: Store): TrialBootRecord | undefined {
 
 export const writeTrialRecord = ({ meta }: Store, trial: TrialBootRecord): void =>
   meta.set("trial", JSON.stringify(trial));
+
+export function readNetworkTrialsRecord({ meta }: Store): NetworkTrialsRecord | undefined {
+  const text = meta.get("network-trials");
+  return text === undefined ? undefined : (JSON.parse(text) as NetworkTrialsRecord);
+}
+
+export const writeNetworkTrialsRecord = ({ meta }: Store, record: NetworkTrialsRecord): void =>
+  meta.set("network-trials", JSON.stringify(record));
 
 /**
  * While this flag file exists, `corium-trial@SLOT.service` runs when that slot boots. A release that cannot open the

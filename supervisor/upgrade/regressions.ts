@@ -14,6 +14,8 @@ export interface HostHealthBeforeK0s {
    * because of DHCP.
    */
   readonly links: readonly string[];
+  /** The interfaces to the site's network that exist, with or without an address. Older releases do not record them. */
+  readonly uplinks?: readonly string[];
   /** The node's current addresses that k0s was configured with. */
   readonly addresses: readonly string[];
   readonly hasDefaultRoute: boolean;
@@ -58,16 +60,24 @@ export interface PreUpgradeHealth {
 const findMissing = (before: readonly string[], now: readonly string[]): readonly string[] =>
   before.filter((each) => !now.includes(each));
 
+const findNetworkRegressions = (before: HostHealthBeforeK0s, now: HostHealthBeforeK0s): readonly string[] => [
+  ...findMissing(before.links, now.links).map((link) => `interface ${link} is down or has no address`),
+  ...findMissing(before.addresses, now.addresses).map((address) => `the address ${address} is missing`),
+  ...(before.hasDefaultRoute && !now.hasDefaultRoute ? ["there is no default route"] : []),
+  ...(before.hasNameServer && !now.hasNameServer ? ["there is no DNS server"] : []),
+];
+
+/** Returns the regressions that an outage at the site would explain. No outage removes an interface or stops a tunnel. */
+export const findOutageRegressions = (before: HostHealthBeforeK0s, now: HostHealthBeforeK0s): readonly string[] =>
+  findNetworkRegressions({ ...before, links: before.links.filter((link) => now.uplinks?.includes(link)) }, now);
+
 /**
  * Gate A: returns a message for each part of the API, network or mounts that worked before the reboot and does not now.
  */
 export const findPreStartRegressions = (before: HostHealthBeforeK0s, now: HostHealthBeforeK0s): readonly string[] => [
   ...(before.hasDaemon && !now.hasDaemon ? ["the API is not responding"] : []),
   ...(before.hostname === now.hostname ? [] : [`the hostname changed from ${before.hostname} to ${now.hostname}`]),
-  ...findMissing(before.links, now.links).map((link) => `interface ${link} is down or has no address`),
-  ...findMissing(before.addresses, now.addresses).map((address) => `the address ${address} is missing`),
-  ...(before.hasDefaultRoute && !now.hasDefaultRoute ? ["there is no default route"] : []),
-  ...(before.hasNameServer && !now.hasNameServer ? ["there is no DNS server"] : []),
+  ...findNetworkRegressions(before, now),
   ...findMissing(before.mounts, now.mounts).map((mountPoint) => `${mountPoint} is not mounted`),
   ...findMissing(before.arguments, now.arguments).map((argument) => `the kernel argument ${argument} is missing`),
   ...findMissing(now.problems, before.problems),

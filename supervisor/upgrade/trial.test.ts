@@ -43,10 +43,8 @@ describe("the health gates of a trial boot", () => {
   test.each<[Partial<SimulatedNodeConditions>, string]>([
     [{ hasApi: false }, "the API is not responding"],
     [{ hostname: "localhost" }, "the hostname changed from n1 to localhost"],
-    [{ address: undefined }, "interface eth0 is down or has no address"],
-    [{ address: "192.0.2.99" }, "the address 192.0.2.10 is missing"],
-    [{ hasRoute: false }, "there is no default route"],
-    [{ nameServer: "" }, "there is no DNS server"],
+    [{ hasNetworkDriver: false }, "interface eth0 is down or has no address"],
+    [{ hasRoute: false, hostname: "localhost" }, "there is no default route"],
     [{ isMounted: false }, "/var/lib/k0s is not mounted"],
     [{ argument: "" }, "the kernel argument console=ttyS1 is missing"],
     [{ problems: ["no driver"] }, "no driver"],
@@ -213,14 +211,6 @@ describe("a worker that reaches no controller during its trial", () => {
   test("blames the release if only its dead kubelet keeps the node-local load balancer from running", async () => {
     const node = new TwoSlotMachine({ ...QUICK, kind: "worker" });
     node.ails = onTrial({ hasKubelet: false, hasLocalBalancer: true });
-    await node.upgrade(NEW_RELEASE);
-    expect((await statusOf(node)).failed).toHaveLength(1);
-  });
-
-  test("blames the release if it also lost the default route", async () => {
-    const node = new TwoSlotMachine({ ...QUICK, kind: "worker" });
-    node.ails = (release, sinceMs) =>
-      release !== OLD_RELEASE && sinceMs > 9_000 ? { hasController: false, hasRoute: false } : {};
     await node.upgrade(NEW_RELEASE);
     expect((await statusOf(node)).failed).toHaveLength(1);
   });

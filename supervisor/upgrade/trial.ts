@@ -10,8 +10,9 @@ import type { Result } from "../../lib/core/result.ts";
 import { runOrFail } from "../../disks/tool.ts";
 import { type OperationHandle, takeOperationOwnership } from "../../state/runner.ts";
 import { createDatastoreColdCopy } from "./cold-copy.ts";
-import { TRIAL_EXTERNAL_FAILURE_CODE, waitForPreStartHealthGate, waitForKubernetesHealthGate } from "./gates.ts";
+import { waitForPreStartHealthGate, waitForKubernetesHealthGate } from "./gates.ts";
 import type { UpgradeNodeDependencies } from "./model.ts";
+import { recordTrialFailure } from "./network-blame.ts";
 import { readTrialRecord, isBootedRelease, type TrialBootRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
 import { type AppliedDocumentAndBaseline, readAppliedConfig } from "./status.ts";
@@ -45,7 +46,7 @@ export async function runTrialBoot(ports: TrialBootDependencies): Promise<"over"
     await finalizeGoodTrialBoot(ports, trial, context.run, passed.ok ? undefined : passed.error);
     return "over";
   }
-  const verdict = { reason: formatError(passed.error), isBlameless: passed.error.code === TRIAL_EXTERNAL_FAILURE_CODE };
+  const verdict = await recordTrialFailure(ports, trial, passed.error);
   writeTrialRecord(state, { ...(readTrialRecord(state) ?? trial), verdict });
   const previous = trial.kernelArgs === undefined ? trial.from.release.version : "the previous kernel arguments";
   context.run.report(`rolling back to ${previous}: ${passed.error.message}`);

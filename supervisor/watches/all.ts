@@ -40,6 +40,7 @@ import { createDatabasePruneWatcher } from "./prune-watch.ts";
 import { createRestoredWorkloadWatcher } from "../restore/workload-watch.ts";
 import { createRestoreFenceWatcher } from "../restore/fence-watch.ts";
 import { createUpgradeLockGrantWatcher } from "../upgrade/auto/grant-watch.ts";
+import { createRollbackNetworkWatcher } from "../upgrade/network-blame.ts";
 import { createSpaceWatcher } from "../space/watch.ts";
 import { createUpsWatcher } from "./ups-watch.ts";
 import { createVipInterfaceWatcher } from "./vip-interface-watch.ts";
@@ -109,6 +110,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       onChange: config.wake,
     }),
     clock: createClockWatcher(ports("clock.json")),
+    rollbackNetwork: createRollbackNetworkWatcher({ host, state, paths, emit }),
     move: createEtcdPeerAddressWatcher({ host, state, emit }),
     certificates: createCertificateWatcher({
       host,

@@ -67,6 +67,7 @@ export const HEALTHY_NODE_CONDITIONS = {
   apiRestarts: 0,
   address: ADDRESS as string | undefined,
   hasRoute: true,
+  hasNetworkDriver: true,
   isMounted: true,
   takesConfig: true,
   k0sLoops: false,
@@ -111,7 +112,8 @@ export function createSimulatedNodePrograms(
   return {
     k0s: k0s.program,
     ip: ({ argv }) => {
-      const { address, hasRoute } = health();
+      const { address, hasRoute, hasNetworkDriver } = health();
+      if (!hasNetworkDriver) return "[]";
       if (argv.includes("route")) return JSON.stringify(hasRoute ? [{ dst: "default", dev: "eth0" }] : []);
       const addresses = address === undefined ? [] : [{ family: "inet", local: address, prefixlen: 24 }];
       return JSON.stringify([{ ifname: "eth0", mtu: 1500, flags: ["UP"], addr_info: addresses }]);
