@@ -19,6 +19,7 @@ const commands: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
   console: async () => (await import("./supervisor/console/console.main.ts")).consoleCommand,
   diff: async () => (await import("./offline/diff.main.ts")).diffCommand,
   "disk-care": async () => (await import("./supervisor/disk-health/disk-care.main.ts")).diskHealthCommand,
+  ethernet: async () => (await import("./supervisor/node/ethernet.main.ts")).ethernetCommand,
   greet: async () => (await import("./supervisor/restore/greet.main.ts")).checkPeersForRestoreCommand,
   hardware: async () => (await import("./supervisor/hardware/hardware.main.ts")).hardwareCommand,
   install: async () => (await import("./supervisor/first-boot/install.main.ts")).installCommand,

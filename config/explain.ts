@@ -44,6 +44,8 @@ const ADDED_FIELDS: Readonly<Record<string, string>> = {
   "node.addresses": "0.2",
   "links[].bridge": "0.2",
   "links[].dhcpMetric": "0.2",
+  "links[].disableEEE": "0.2",
+  "links[].disableOffloads": "0.2",
   "links[].macAddress": "0.2",
   "node.kernelArgs": "0.2",
   "node.lvmVolumeGroups": "0.2",

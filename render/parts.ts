@@ -19,6 +19,7 @@ import { CRYPTTAB_PATH } from "../luks/render.ts";
 import { renderWireguard } from "../wireguard/render.ts";
 import { renderBackupTimer } from "./backup-timer.ts";
 import { FIREWALL_RULES_FILE } from "./firewall/model.ts";
+import { ETHERNET_SETTINGS_FILE, renderEthernetSettings } from "./ethernet.ts";
 import { renderFirewall } from "./firewall/render.ts";
 import { IMAGE_BUNDLE_LIST_PATH, renderImageBundleListFile } from "./images.ts";
 import {
@@ -78,6 +79,7 @@ export interface NodeConfigPart {
   readonly notice:
     | "nobody"
     | "links"
+    | "ethernet"
     | "dns"
     | "time"
     | "firewall"
@@ -113,6 +115,15 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     notice: "links",
     canDisconnectNode: true,
     isRerendered: false,
+  },
+  {
+    ...PART_DEFAULTS,
+    name: "ethernet",
+    shown: () => ({ title: "turn off offloads and energy-efficient Ethernet" }),
+    render: ({ document }) => renderEthernetSettings(document),
+    places: [ETHERNET_SETTINGS_FILE],
+    notice: "ethernet",
+    canDisconnectNode: true,
   },
   {
     ...PART_DEFAULTS,

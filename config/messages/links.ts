@@ -113,6 +113,12 @@ export const networkValidationMessages = {
       `${quoteUserText(text)} is not a unicast MAC address`,
       'write out the address of a member, e.g. "52:54:00:12:34:56"',
     ),
+  noPhysicalInterface: (): ValidationProblem =>
+    problem(
+      "conflict",
+      "this link has no physical interface of its own",
+      "move the field to the interface or bond that carries the link",
+    ),
   macAddressNotAllowed: (): ValidationProblem =>
     problem(
       "conflict",

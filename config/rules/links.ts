@@ -29,6 +29,7 @@ export function validateLinksConfig(context: ValidationRuleContext): void {
     checkRouters(context, at, link);
     checkMacAddress(context, at, link);
     checkDhcp(context, at, link);
+    checkHardwareSettings(context, at, link);
     const hasIpv6 =
       link.dhcp6 === true || definedEntriesWithIndex(link.addresses).some(([, text]) => text.includes(":"));
     if (hasIpv6 && link.mtu !== undefined && link.mtu < 1280)
@@ -146,6 +147,15 @@ function checkMacAddress(context: ValidationRuleContext, at: DocumentFieldPath, 
     context.report([...at, "macAddress"], networkValidationMessages.macAddressNotAllowed());
   else if (name !== undefined && haInterface === normalizeInterfaceMatch(macAddress))
     context.report(["ha", "interface"], networkValidationMessages.haAmbiguousMac(name));
+}
+
+function checkHardwareSettings(context: ValidationRuleContext, at: DocumentFieldPath, link: LinkDraft): void {
+  const names = definedEntriesWithIndex(context.draft.links).map(([, { name }]) => name);
+  const members = definedEntriesWithIndex(link.bridge?.members).map(([, member]) => member);
+  const isVirtual = link.vlan !== undefined || (members.length > 0 && members.every((each) => names.includes(each)));
+  for (const field of ["disableOffloads", "disableEEE"])
+    if (isVirtual && context.given([...at, field]))
+      context.report([...at, field], networkValidationMessages.noPhysicalInterface());
 }
 
 function checkDhcp(context: ValidationRuleContext, at: DocumentFieldPath, link: LinkDraft): void {

@@ -27,6 +27,8 @@ export const DEFAULT_ROUTE_METRIC = 100;
 /** The metric that networkd gives to routes from DHCP and router advertisements. */
 export const DEFAULT_DHCP_METRIC = 1024;
 export const ETHERNET_MTU = 1500;
+/** The offloads that a link can turn off, by their names in `ethtool --features`. */
+export const OFFLOADS = ["tso", "gso", "gro", "lro", "rx", "tx", "sg", "rxvlan", "txvlan"] as const;
 export const DEFAULT_BOND_MODE = "active-backup";
 
 const interfaceMatch = checkedStringSchema(
@@ -262,6 +264,25 @@ const link = z.strictObject({
         "MTU of the link in bytes. Default: 1500, the parent link's MTU for a VLAN, or the lowest MTU of a bridge's members.",
       rule: "576 to 65535; at least 1280 with IPv6",
       examples: [9000],
+    }),
+  disableOffloads: boundedListSchema(OFFLOADS.length, z.enum(OFFLOADS))
+    .optional()
+    .meta({
+      normal: (names: readonly string[] = []) => (names.length === 0 ? undefined : [...new Set(names)].toSorted()),
+      description:
+        "Offloads to turn off on the physical interface, or on the physical members of the bond or bridge. Default: the driver's settings.",
+      rule: `ethtool's names: ${OFFLOADS.join(", ")}; not with vlan`,
+      examples: [["tso", "gso"]],
+    }),
+  disableEEE: z
+    .boolean()
+    .optional()
+    .meta({
+      normal: (isOff?: boolean) => (isOff === true ? true : undefined),
+      description:
+        "Whether to turn energy-efficient Ethernet off on the physical interface, or on the physical members of the bond or bridge. Default: false.",
+      rule: "not with vlan",
+      examples: [true],
     }),
   optional: z
     .boolean()

@@ -9,6 +9,8 @@ links:
   - name: bond0
     bond: { members: [eno1, eno2], mode: 802.3ad, lacpRate: fast, transmitHashPolicy: layer3+4 }
     mtu: 9000
+    disableOffloads: [tso] # This and the next field apply to both members.
+    disableEEE: true
   - name: servers
     vlan: { link: bond0, id: 7 }
     mtu: 1500

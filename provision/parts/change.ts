@@ -21,6 +21,7 @@ import {
   sshConfigChangeHooks,
   upsConfigChangeHooks,
 } from "./set-services.ts";
+import { ethernetChangeHooks } from "../network/ethernet.ts";
 import { addressWaitChangeHooks } from "./set-address-waits.ts";
 import { hostnameChangeHooks } from "./set-hostname.ts";
 import { timerUnitChangeHooks } from "./set-timers.ts";
@@ -42,6 +43,7 @@ import { fillPasswordPlaceholders } from "../../render/outbound/passwords.ts";
 const HOOKS: Readonly<Record<NodeConfigPart["notice"], FileChangeHooks | undefined>> = {
   nobody: undefined,
   links: networkLinkChangeHooks,
+  ethernet: ethernetChangeHooks,
   dns: dnsConfigChangeHooks,
   time: ntpConfigChangeHooks,
   firewall: firewallChangeHooks,

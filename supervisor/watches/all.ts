@@ -21,6 +21,7 @@ import { type CniHandoverWatchDependencies, createCniHandoverReconciler } from "
 import { type ConfigWatchDependencies, createConfigDriftWatcher } from "./config-watch.ts";
 import { createClockWatcher } from "./clock-watch.ts";
 import { createDatastoreWatcher } from "./datastore-watch.ts";
+import { createEthernetWatcher } from "./ethernet-watch.ts";
 import { createEtcdWatcher } from "./etcd-watch.ts";
 import { createClusterSplitWatcher } from "./split-watch.ts";
 import { createStaleControllerWatcher } from "./stale-controller-watch.ts";
@@ -111,6 +112,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     }),
     clock: createClockWatcher(ports("clock.json")),
     rollbackNetwork: createRollbackNetworkWatcher({ host, state, paths, emit }),
+    ethernet: createEthernetWatcher({ host, state, emit }),
     move: createEtcdPeerAddressWatcher({ host, state, emit }),
     certificates: createCertificateWatcher({
       host,
@@ -162,6 +164,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       [
         config,
         ownMachineWatches.addons,
+        ownMachineWatches.ethernet,
         etcd,
         datastore,
         ownMachineWatches.membership,

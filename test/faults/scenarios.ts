@@ -259,6 +259,7 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
     const node = new TwoSlotMachine({ leastSleepMs: 60_000 });
     node.ails = (release) => (release === OLD_RELEASE ? {} : { hasRoute: false });
     await node.upgrade(NEW_RELEASE);
+    await node.upgrade(NEW_RELEASE);
     const again = await node.stage(NEW_RELEASE);
     return `${node.last()?.failureReason}\n${again === undefined ? "" : formatError(again)}`;
   },

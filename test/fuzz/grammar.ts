@@ -175,12 +175,13 @@ function controlPlane(generator: GeneratorState, role: string | undefined): Plai
 }
 
 const LINKS = [
-  { match: "enp9s0", dhcp4: true, dhcp6: true, dhcpMetric: 2000, optional: true },
+  { match: "enp9s0", dhcp4: true, dhcp6: true, dhcpMetric: 2000, optional: true, disableEEE: true },
   { name: "br0", bridge: { members: ["enp6s0"], stp: true }, macAddress: "52:54:00:ab:cd:06" },
   {
     name: "bond0",
     bond: { members: ["enp7s0", "enp8s0"], mode: "802.3ad", lacpRate: "fast", transmitHashPolicy: "layer3+4" },
     mtu: 9000,
+    disableOffloads: ["tso", "gso"],
   },
   {
     name: "bond0.7",

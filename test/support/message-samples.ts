@@ -192,6 +192,7 @@ const linkSamples: Samples<typeof networkValidationMessages> = {
   routeFamily: [["2001:db8::/32", "192.0.2.1"]],
   haMember: [["eno1"]],
   macAddress: [["eno1"]],
+  noPhysicalInterface: [[]],
   macAddressNotAllowed: [[]],
   generatedMac: [["bond0"]],
   sharedMac: [["n1", "n2"]],
