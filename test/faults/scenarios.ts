@@ -8,6 +8,7 @@ import { formatFinding } from "../../lib/core/finding.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { planInstall } from "../../provision/install/plan.ts";
+import { findNetworkOutage } from "../../provision/network/outage.ts";
 import type { RaidArrayStatus } from "../../raid/report.ts";
 import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import type { BootstrapServices } from "../../supervisor/first-boot/bootstrap-services.ts";
@@ -102,6 +103,14 @@ const withNodeInService = (
 const status = (collectors: Partial<StatusCollectors>): Promise<string> =>
   withNodeInService(({ cctl }) => cctl("status node1"), collectors);
 
+function statusWithoutLease({ hasCarrier }: { readonly hasCarrier: boolean }): Promise<string> {
+  const link = { name: "enp1s0", mac: "", mtu: 1500, isUp: true, hasCarrier, isLoopback: false, addresses: [] };
+  return status({
+    addresses: async () => [],
+    outage: async (document) => document && findNetworkOutage(document, { nodeIp: "192.0.2.10" }, [link]),
+  });
+}
+
 const array = (
   overrides: Partial<Awaited<ReturnType<StatusCollectors["arrays"]>>[number]>,
 ): Partial<StatusCollectors> => {
@@ -176,6 +185,8 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
       () => bootWithLinks("{ match: eth0, dhcp4: true }"),
       () => bootWithLinks("{ match: eno1, addresses: [192.0.2.10/24], gateway: 192.0.2.99 }"),
     ),
+  "The node waits for its network": async () =>
+    `${await statusWithoutLease({ hasCarrier: false })}\n${await statusWithoutLease({ hasCarrier: true })}`,
   "The node has lost its address": () => status({ addresses: async () => ["192.0.2.99"] }),
   "The virtual IP has two holders, or none": () =>
     runAll(
