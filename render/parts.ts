@@ -118,7 +118,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
   },
   {
     ...PART_DEFAULTS,
-    name: "ethernet",
+    name: "offloads",
     shown: () => ({ title: "turn off offloads and energy-efficient Ethernet" }),
     render: ({ document }) => renderEthernetSettings(document),
     places: [ETHERNET_SETTINGS_FILE],
