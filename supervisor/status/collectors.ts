@@ -90,7 +90,8 @@ export function createStatusCollectors(
     },
     ha: (document) => readVipStatus(host, document, vip()),
     addresses: async () => (await links())?.flatMap((link) => listGlobalAddresses(link).map(({ address }) => address)),
-    outage: createNetworkOutageReader(state, links),
+    // The network of a machine that is not a Corium node is none of the daemon's business.
+    ...(boot !== undefined && { outage: createNetworkOutageReader(state, links) }),
     hardware,
     readiness: (document) => pollAndRecordOwnReadiness(host, state, document?.role),
   });
