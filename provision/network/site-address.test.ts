@@ -32,7 +32,9 @@ async function run(text: string, linksAt: (ms: number) => readonly object[]) {
 test("waits for a lease, and does not take a tunnel, a BMC or a CNI for the site's network", async () => {
   const { messages, changes, endMs } = await run(SINGLE, (ms) => [
     link("enp1s0", ms < 600_000 ? undefined : "192.0.2.2", undefined, ms >= 35_000),
-    ...[wg0, bmc, cni],
+    wg0,
+    bmc,
+    cni,
   ]);
   expect(messages).toEqual([
     "waiting for a carrier on enp1s0",
