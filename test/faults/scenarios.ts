@@ -27,6 +27,7 @@ import {
   createFirstBootMachine,
 } from "../support/first-boot.ts";
 import { runCctl } from "../support/run-cctl.ts";
+import { withTimeline } from "../support/timeline.ts";
 import { NEW_RELEASE, OLD_RELEASE, TwoSlotMachine } from "../support/two-slots.ts";
 import { recordConfirmedDisks } from "../../supervisor/first-boot/confirmed-disks.ts";
 import * as outages from "./outages.ts";
@@ -34,18 +35,25 @@ import * as outages from "./outages.ts";
 const SINGLE = "role: single\ncluster: { name: shop }\nnode: { name: node1 }\n";
 const WITH_ADDON = `${SINGLE}addons: [{ name: web, chart: "oci://r.example.com/web", version: 1.0.0, namespace: web }]\n`;
 const DAY_MS = 86_400_000;
+const GIVE_UP_SECONDS = 600;
 
-/** Runs a first boot and returns the error that the console shows. */
+/** Runs a first boot and returns the error that the console shows, or else what it still waits for after ten minutes. */
 async function runFirstBoot(fixture: FirstBootMachine, changes: Partial<BootstrapServices> = {}): Promise<string> {
-  await runBootstrap(createFakeBootstrapServices(fixture, changes));
-  return readFakeBootstrapStatus(fixture)?.error?.join("\n") ?? "";
+  const stop = new AbortController();
+  const { clock } = withTimeline(fixture.host, [[GIVE_UP_SECONDS, () => stop.abort()]]);
+  const services = createFakeBootstrapServices(fixture, { signal: stop.signal, ...changes });
+  await runBootstrap({ ...services, host: { ...services.host, clock } });
+  const { error, message = "" } = readFakeBootstrapStatus(fixture) ?? {};
+  return error?.join("\n") ?? message;
 }
 
-function bootWithLinks(links: string): Promise<string> {
-  const fixture = createFirstBootMachine(`role: single\nlinks: [${links}]\n`);
+function bootOnNetwork(document: string): Promise<string> {
+  const fixture = createFirstBootMachine(document);
   fakeNetwork(fixture.host);
   return runFirstBoot(fixture);
 }
+
+const bootWithLinks = (links: string): Promise<string> => bootOnNetwork(`role: single\nlinks: [${links}]\n`);
 
 async function bootJoiningWorker(change: (cluster: FakeCluster) => void, user = "kubelet-bootstrap"): Promise<string> {
   const fixture = createFirstBootMachine(
@@ -137,19 +145,23 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
       () => runFirstBoot(createFirstBootMachine("role: single\ncluster:\n  nmae: shop\n")),
       () => runFirstBoot(createFirstBootMachine("role: single\nnode:\n\tname: a\n")),
     ),
-  "No disk matches": async () =>
-    planInstall({
-      document: { install: { disk: { serial: "S5Y1NX0" }, wipe: false } },
-      documentSha256: "0",
-      inventory: getRecordedInventory("blank-pair"),
-      image: { directory: "/medium", rootBytes: 2 ** 28, rootHash: "a".repeat(64), hashOffsetBytes: 2 ** 27 },
-      version: "0.1.0",
-      args: "",
-      uuid: () => "11111111-2222-4333-8444-555555555555",
-      intents: [],
-    })
-      .findings.map((finding) => formatFinding(finding))
-      .join("\n"),
+  "No disk matches": () =>
+    runAll(
+      () => runFirstBoot(createFirstBootMachine(RAID_NODE_DOCUMENT.replace("serial: B", "serial: C"))),
+      async () =>
+        planInstall({
+          document: { install: { disk: { serial: "S5Y1NX0" }, wipe: false } },
+          documentSha256: "0",
+          inventory: getRecordedInventory("blank-pair"),
+          image: { directory: "/medium", rootBytes: 2 ** 28, rootHash: "a".repeat(64), hashOffsetBytes: 2 ** 27 },
+          version: "0.1.0",
+          args: "",
+          uuid: () => "11111111-2222-4333-8444-555555555555",
+          intents: [],
+        })
+          .findings.map((finding) => formatFinding(finding))
+          .join("\n"),
+    ),
   "A disk contains data": () =>
     runFirstBoot(createFirstBootMachine(RAID_NODE_DOCUMENT), {
       readInventory: async () => ok(getRecordedInventory("old-ext4-on-a-member")),
@@ -183,6 +195,10 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
   "The network configuration does not work": () =>
     runAll(
       () => bootWithLinks("{ match: eth0, dhcp4: true }"),
+      () =>
+        bootOnNetwork(
+          "role: controller\ncluster: { endpoint: 203.0.113.9 }\nha: { enabled: true, virtualIP: 203.0.113.9/24, authPass: secret12 }\n",
+        ),
       () => bootWithLinks("{ match: eno1, addresses: [192.0.2.10/24], gateway: 192.0.2.99 }"),
     ),
   "The node waits for its network": async () =>
