@@ -104,12 +104,13 @@ export async function expectThirdControllerJoins(fleet: HaFleet): Promise<void> 
     expect(await listEtcdMembers(fleet.node(name))).toEqual(buildExpectedEtcdMembers(FLEET_CONTROLLERS));
 }
 
-/** Returns k0s.yaml without the node's own addresses and its VRRP peers. */
-async function readClusterWideConfig({ shell, address }: ContainerNode): Promise<string> {
+/** Returns k0s.yaml without the node's own addresses, its VRRP interface and its VRRP peers. */
+async function readClusterWideConfig({ shell, address, mac }: ContainerNode): Promise<string> {
   const peerLines = new Set(FLEET_CONTROLLERS.map((name) => `- "${formatTestNetworkIp(parseNodeNumber(name))}"`));
   return (await shell.must("cat /etc/k0s/k0s.yaml"))
     .split("\n")
     .filter((line) => !/^ +(address|peerAddress|unicastSourceIP): /.test(line) || !line.includes(address))
+    .filter((line) => line.trim() !== `interface: "${mac}"`)
     .filter((line) => !peerLines.has(line.trim()))
     .join("\n");
 }

@@ -87,9 +87,10 @@ test("disks share a WWN, come late, fail and hang", () => {
       expect((await shell.run(command)).stderr).toContain("Input/output error");
 
     await vm.breakDisk("VIRTIO", "hanging");
-    const inFlight = "$(echo $(cat /sys/block/vda/inflight))";
-    await shell.must(`${read("vda")} & ${write("vda")} & until [ "${inFlight}" = "1 1" ]; do sleep 0.1; done`, 60_000);
-    expect(await shell.must(`sleep 2; ${read("sdb")} && echo ${inFlight}`)).toBe("1 1");
+    await shell.must(`${read("vda")} 2>/run/read & ${write("vda")} 2>/run/write &
+      until grep -q 1 /sys/block/vda/inflight; do sleep 0.1; done; sleep 2; ${read("sdb")}`);
+    // dd reports on stderr when it ends, whether it has failed or not.
+    expect(await shell.must("cat /run/read /run/write; pidof dd | wc -w")).toBe("2");
   });
 });
 
