@@ -52,7 +52,14 @@ test("image and up install what they need, and none of the tests' daemons", () =
   expect(image).toContainValues(["mmdebstrap", "debian-archive-keyring", "gpg", "rauc"]);
   expect(image).not.toContainAnyValues(["containerd", "docker-registry", "keepalived", "mdadm", "qemu-system-x86"]);
   expect(runDev(["up"]).packages).toEqual([...image, "qemu-system-x86"]);
-  expect(runDev(["up", "--container"]).packages).toEqual([...image, "systemd-container", "slirp4netns", "iproute2"]);
+  expect(runDev(["up", "--container"]).packages).toEqual([
+    ...image,
+    "systemd-container",
+    "slirp4netns",
+    "iproute2",
+    "dnsmasq-base",
+    "nftables",
+  ]);
 });
 
 test("installs the emulators only for another architecture", () => {
