@@ -6,7 +6,8 @@ import { fail } from "../../lib/core/app-error.ts";
 import { fakeCluster } from "../../test/support/fake-cluster.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { realRandom } from "../../lib/host/random.ts";
-import { runBootstrap, inspectAndPlanBootstrap } from "./bootstrap.ts";
+import { runBootstrap } from "./bootstrap.ts";
+import { inspectAndPlanBootstrap } from "./inspect.ts";
 import {
   type FirstBootMachine,
   createFirstBootMachine,

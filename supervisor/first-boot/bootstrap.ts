@@ -1,11 +1,10 @@
 /** Runs first boot, which turns a document into a running node or, on a live system, into an installed disk. */
 import { createJoinCniHandoverDependencies } from "../../apply/handover/joining.ts";
-import type { Document, LuksSpec } from "../../config/document.ts";
+import type { Document } from "../../config/document.ts";
 import type { SecretField } from "../../config/secrets.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { BootstrapPlan, SecretReference } from "../../provision/first-boot/plan.ts";
+import type { SecretReference } from "../../provision/first-boot/plan.ts";
 import type { RecordAppliedConfigStep } from "../../provision/first-boot/model.ts";
 import type { NodeStepDependencies } from "../../provision/first-boot/steps.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
@@ -22,30 +21,14 @@ import { luksPassphrasePath } from "../../luks/argv.ts";
 import { K0S_JOIN_TOKEN_PATH } from "../../k0s/paths.ts";
 import type { SecretSourceField } from "../../provision/first-boot/read-inputs.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import { readMachineFacts, resolveSecrets } from "../../provision/first-boot/read-inputs.ts";
 import { readImageBuildTimeMs } from "../../provision/machine/read-clock.ts";
-import type { NetworkConflictProbeResults } from "../../provision/first-boot/probe-model.ts";
-import type { RemoteWait } from "../../provision/first-boot/remote-wait.ts";
 import { createBootstrapRemoteWait, isSupersededError } from "./remote-wait.ts";
-import { probeNetwork, waitForPlanNames } from "../../provision/first-boot/probe-network.ts";
-import {
-  listFilesHiddenByMounts,
-  probeLuksVolumes,
-  readInstalledMountUnits,
-} from "../../provision/storage/run-steps.ts";
+import { waitForPlanNames } from "../../provision/first-boot/probe-network.ts";
 import { ensureBootEnvExists } from "../../boot/run-bootstate.ts";
 import { finishInterruptedInstall } from "../../provision/install/write-table.ts";
 import { readSystemMirror } from "../../boot/mirror/read.ts";
 import { getStatePartitionPath } from "../../boot/mirror/parse.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
-import { planBootstrap } from "../../provision/first-boot/plan.ts";
-import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
-import { selectNodeAddresses } from "../../provision/machine/addresses.ts";
-import { findStaleConfigArtifacts } from "../../provision/first-boot/earlier/remove.ts";
-import { type StaleConfigArtifacts, listStaleConfigCandidates } from "../../provision/first-boot/earlier/plan.ts";
-import { withPreferredLink } from "../../provision/network/site.ts";
-import { readConfirmedLink } from "./node-link.ts";
-import type { MachineFacts, NetworkState } from "../../provision/machine/facts.ts";
 import { storedJoinTokenMatchesSource, JOIN_TOKEN_FROM_FIELD, recordJoinTokenSource } from "./join-token.ts";
 import {
   describeHoldAfterReset,
@@ -56,7 +39,6 @@ import {
   planFindingsToError,
 } from "./load-document.ts";
 import { removeUnverifiedNetworkFiles, verifyKeptNetworkOrRevert } from "../../provision/first-boot/network.ts";
-import { predictNetworkState } from "../../provision/network/predict.ts";
 import { hasNetworkSettings } from "../../render/network.ts";
 import { installFromLive } from "./install.ts";
 import { renewOsFromLiveMedia } from "./renew.ts";
@@ -75,14 +57,13 @@ import {
   runBootstrapSteps,
 } from "./run-operation.ts";
 import { checkStagedBackupAvailable, createRestoreExecutors } from "../restore/datastore/first-boot.ts";
-import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
 import type { OperationHandle } from "../../state/runner.ts";
 import { listDataDisks } from "../../provision/first-boot/disk-plan.ts";
 import { applySeedSettings } from "./seed-settings.ts";
 import { checkConfirmedDisks } from "./confirmed-disks.ts";
 import { waitForDisks } from "./wait-for-disks.ts";
-import { readVolumeRestoreRecord } from "../../state/volume-restore.ts";
 import { checkCopiesSurviveFirstBoot } from "../volume-restore/first-boot.ts";
+import { hasStartedK0sInstall, inspectAndPlanBootstrap, listSecretsWithSource } from "./inspect.ts";
 
 /**
  * Runs first boot, installation or renewal, and returns the process exit code. Any failure has already been reported on
@@ -240,139 +221,6 @@ async function provision(
 
 const inlineSecrets = (secrets: readonly SecretField[]): Map<string, Secret> =>
   new Map(secrets.flatMap(({ path, inline }) => (inline === undefined ? [] : [[path, inline] as const])));
-
-export const listSecretsWithSource = (secrets: readonly SecretField[]): readonly SecretReference[] =>
-  secrets.flatMap(({ path, source }) => (source === undefined ? [] : [{ path, source }]));
-
-export async function inspectAndPlanBootstrap(
-  services: Pick<BootstrapServices, "host" | "state" | "paths" | "readInventory">,
-  document: Document,
-  documentSha256: string,
-  secrets: readonly SecretField[],
-  options: {
-    readonly isDry?: boolean;
-    readonly skipsNetworkProbes?: boolean;
-    readonly restored?: RestoreRecord;
-    readonly waitForRemote?: RemoteWait;
-    readonly linkHints?: readonly string[];
-  } = {},
-): Promise<
-  Result<
-    {
-      readonly plan: BootstrapPlan;
-      readonly k0sVersion: string;
-      readonly isEndpointUnresolved: boolean;
-      readonly network: NetworkState;
-    },
-    AppError
-  >
-> {
-  const { host, state, paths } = services;
-  const read = await readMachineFacts(host);
-  if (!read.ok) return read;
-  // A node in service that is restored in place stays on the link of its address.
-  const hints = options.linkHints ?? [readConfirmedLink(state, documentSha256), state.baseline.get()?.addresses.nodeIp];
-  const facts = withPreferredLink(document, read.value, hints);
-  const predicted =
-    options.isDry === true
-      ? withPreferredLink(document, { ...read.value, ...predictNetworkState(document, read.value) }, hints)
-      : facts;
-  const inventory = await services.readInventory();
-  if (!inventory.ok) return inventory;
-  const lossSinceMs = readNodeWideWipeConsentTimeMs(state);
-  const records = { inventory: inventory.value, owned: state.owned.list(), intents: state.journal.intents() };
-  const volumes =
-    document.luks.length === 0
-      ? undefined
-      : await probeLuksVolumes(host, document, records, (spec) =>
-          resolvePassphraseForPlan(host, document, spec, secrets, options),
-        );
-  if (volumes?.ok === false) return volumes;
-  const hidden = await listFilesHiddenByMounts(host, document);
-  if (!hidden.ok) return hidden;
-  const written = await readInstalledMountUnits(host);
-  if (!written.ok) return written;
-  const hasRecord = hasStartedK0sInstall(services);
-  const restored = options.restored ?? readRestoreRecord(state.meta);
-  const probes: NetworkConflictProbeResults =
-    options.skipsNetworkProbes === true
-      ? { responding: [] }
-      : await probeNetwork(host, document, facts, document.join === undefined && !hasRecord);
-  const plan = planBootstrap({
-    document,
-    documentSha256,
-    facts: predicted,
-    probes,
-    ...records,
-    replaced: state.replacements.done(),
-    ...(volumes === undefined ? {} : { volumes: volumes.value }),
-    hidden: hidden.value,
-    written: written.value,
-    earlier: await findEarlierDocumentLeftovers(services, document, facts),
-    secrets: listSecretsWithSource(secrets),
-    hasK0sRecord: hasRecord,
-    restoresVolumes: readVolumeRestoreRecord(state.meta) !== undefined,
-    handedOver: hasRecord ? state.handover.done()?.stack : undefined,
-    marker: paths.marker,
-    uuid: () => host.random.uuid(),
-    ...(lossSinceMs === undefined ? {} : { ownLossSinceMs: lossSinceMs }),
-    ...(restored === undefined ? {} : { restored }),
-  });
-  return ok({
-    plan,
-    k0sVersion: facts.k0sVersion ?? "",
-    network: predicted,
-    isEndpointUnresolved: probes.endpointAddresses?.length === 0,
-  });
-}
-
-/**
- * Finds files that earlier documents may have left before the node entered service. Any of those attempts may have got
- * as far as writing its files.
- */
-async function findEarlierDocumentLeftovers(
-  { host, state }: Pick<BootstrapServices, "host" | "state">,
-  document: Document,
-  facts: MachineFacts,
-): Promise<StaleConfigArtifacts> {
-  const documents = state.documents
-    .list()
-    .flatMap(({ text }) => parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document ?? []);
-  const { hostname, machineId } = facts;
-  const addresses = selectNodeAddresses(document, facts);
-  return findStaleConfigArtifacts(
-    host,
-    listStaleConfigCandidates(documents, { document, hostname, machineId, addresses }),
-  );
-}
-
-/** Returns a volume's passphrase if its source has it now. A dry run never fetches it from its source. */
-async function resolvePassphraseForPlan(
-  host: Host,
-  document: Document,
-  { name }: LuksSpec,
-  secrets: readonly SecretField[],
-  { isDry = false, waitForRemote }: { readonly isDry?: boolean; readonly waitForRemote?: RemoteWait },
-): Promise<Result<Secret | undefined, AppError>> {
-  const field = secrets.find(
-    ({ path }) => path === `luks[${name}].passphrase` || path === `luks[${name}].passphraseFrom`,
-  );
-  if (field?.source === undefined || isDry) return ok(field?.inline);
-  const { waitFor: _, ...source } = field.source;
-  const resolved = await resolveSecrets(host, [{ path: field.path, source }], {
-    report: () => undefined,
-    document,
-    waitForRemote,
-  });
-  return resolved.ok ? ok(resolved.value.get(field.path)) : resolved;
-}
-
-/**
- * Returns true if an earlier attempt started to install k0s. This is reliable because each step is recorded before it
- * runs.
- */
-const hasStartedK0sInstall = ({ state }: Pick<BootstrapServices, "state">): boolean =>
-  state.operations.hasStarted("k0s:install");
 
 function createNodePorts(
   services: BootstrapServices,

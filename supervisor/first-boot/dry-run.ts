@@ -15,7 +15,7 @@ import { ok } from "../../lib/core/result.ts";
 import { getStepExecutor } from "../../provision/machine/execute.ts";
 import { formatPlanSteps } from "../../provision/first-boot/plan.ts";
 import { createRestoreExecutors } from "../restore/datastore/first-boot.ts";
-import { inspectAndPlanBootstrap } from "./bootstrap.ts";
+import { inspectAndPlanBootstrap } from "./inspect.ts";
 import { inspectAndPlanInstall } from "./install.ts";
 import { findDateBlocker, findProvisioningBlocker, validateFoundDocument } from "./load-document.ts";
 import { formatWarningLine } from "../node/bootstrap-status.ts";

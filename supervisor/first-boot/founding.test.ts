@@ -9,7 +9,8 @@ import {
   readFakeBootstrapStatus,
   createFirstBootMachine,
 } from "../../test/support/first-boot.ts";
-import { runBootstrap, inspectAndPlanBootstrap } from "./bootstrap.ts";
+import { runBootstrap } from "./bootstrap.ts";
+import { inspectAndPlanBootstrap } from "./inspect.ts";
 
 const founder = (endpoint: string): string =>
   `${RAID_NODE_DOCUMENT.replace("single", "controller")}cluster: { name: c, endpoint: "${endpoint}" }\n`;

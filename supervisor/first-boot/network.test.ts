@@ -14,7 +14,8 @@ import {
   readFakeBootstrapStatus,
   createFirstBootMachine,
 } from "../../test/support/first-boot.ts";
-import { runBootstrap, inspectAndPlanBootstrap } from "./bootstrap.ts";
+import { runBootstrap } from "./bootstrap.ts";
+import { inspectAndPlanBootstrap } from "./inspect.ts";
 import { AWAITING_CLAIM_MESSAGE } from "./load-document.ts";
 
 setDefaultTimeout(120_000);

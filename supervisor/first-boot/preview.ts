@@ -19,7 +19,7 @@ import {
   suggestInstallLine,
 } from "../../provision/first-boot/disk-plan.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
-import { inspectAndPlanBootstrap } from "./bootstrap.ts";
+import { inspectAndPlanBootstrap } from "./inspect.ts";
 import { inspectAndPlanInstall } from "./install.ts";
 import { describeNodeLink } from "./node-link.ts";
 import { listPendingLinks } from "../../provision/first-boot/network-wait.ts";

@@ -31,7 +31,7 @@ import { readCniHandoverFromBackup } from "../../state/backup-database.ts";
 import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
-import { inspectAndPlanBootstrap } from "../first-boot/bootstrap.ts";
+import { inspectAndPlanBootstrap } from "../first-boot/inspect.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
 import { checkK0sDataMounted } from "./in-service.ts";
