@@ -6,6 +6,8 @@ import type { NodeStateStore } from "../../state/open.ts";
 import type { HealthProblem } from "./health-problem.ts";
 
 export const CLOCK_SUSPECT_PATH = "/run/corium/clock-suspect";
+/** `guard-clock` holds k0s back for this long once the network is up. */
+export const SUSPECT_CLOCK_WAIT_MS = 120_000;
 const CLOCK_WAIT_UNIT = "corium-clock-wait.service";
 /** An NTP server may step the clock back by a few seconds. */
 const CLOCK_STEP_TOLERANCE_MS = 60_000;

@@ -14,8 +14,10 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { markBootstrapped } from "../../test/support/status-fixture.ts";
 import { FAKE_KUBELET_KUBECONFIG, parseDocumentCached } from "../../test/support/two-slots-node.ts";
+import { CLOCK_SUSPECT_PATH } from "../node/clock-problem.ts";
 import { waitForKubernetesHealthGate } from "./gates.ts";
-import type { RecordedKubernetesHealth } from "./regressions.ts";
+import { findPreStartRegressions, type RecordedKubernetesHealth } from "./regressions.ts";
+import { unwrap } from "../../test/support/unwrap.ts";
 import { readPreStartHealth, captureKubernetesHealth } from "./inspect.ts";
 import before from "./testdata/before.json";
 import brokenNetwork from "./testdata/broken-network.json";
@@ -55,8 +57,9 @@ async function portsAt(capture: Capture) {
 
 const record = async (): Promise<RecordedKubernetesHealth> => captureKubernetesHealth(await portsAt(before), document);
 
-async function outcomeOf(cluster: RecordedKubernetesHealth, capture: Capture): Promise<string> {
+async function outcomeOf(cluster: RecordedKubernetesHealth, capture: Capture, isClockSuspect = false): Promise<string> {
   const ports = await portsAt(capture);
+  if (isClockSuspect) ports.host.put(CLOCK_SUSPECT_PATH, "restored 0\n");
   const host = fakeHost({ nowMs: Date.parse(before.at) });
   const upgrade = beginOperation({ host, state: ports.state, version: "1" }, "upgrade", { kind: "local" });
   const ground = await readPreStartHealth(ports, document);
@@ -110,4 +113,20 @@ test("a Node is not ready once its kubelet's Lease has expired, whatever its con
     isReady: false,
     why: expect.stringContaining("the kubelet stopped reporting"),
   });
+});
+
+test("does not miss a BMC's interface, which an older release recorded as a link", async () => {
+  const ports = await portsAt(goodBoot);
+  const lease = { family: "inet", local: "169.254.1.2", prefixlen: 16, dynamic: true };
+  const links = JSON.stringify([{ ifname: "idrac", flags: ["UP"], addr_info: [lease] }]);
+  ports.host.programs.set("ip", ({ argv }) => (argv.includes("addr") ? links : "[]"));
+  const now = unwrap(await readPreStartHealth(ports, document));
+  expect(findPreStartRegressions({ ...now, links: ["eno1", "idrac"] }, now)).toEqual([
+    "interface eno1 is down or has no address",
+  ]);
+});
+
+test("gate B adds the time for which a suspect clock holds k0s back", async () => {
+  expect(await outcomeOf(await record(), deadKubelet)).toContain("timed out 0 s after boot");
+  expect(await outcomeOf(await record(), deadKubelet, true)).toContain("timed out 120 s after boot");
 });

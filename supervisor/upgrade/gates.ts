@@ -2,6 +2,8 @@
  * Polls the node during a trial boot until it passes a health gate or times out. This file does not deal with slots or
  * the bootloader.
  */
+import { pathExists } from "../../lib/wait/device.ts";
+import { CLOCK_SUSPECT_PATH, SUSPECT_CLOCK_WAIT_MS } from "../node/clock-problem.ts";
 import type { Document } from "../../config/document.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import { readK0sExitReason, k0sServiceName } from "../../k0s/service/control.ts";
@@ -118,7 +120,10 @@ async function waitForGate(
     healthySinceMs = summary === "" ? (healthySinceMs ?? nowMs) : undefined;
     if (healthySinceMs !== undefined && nowMs - healthySinceMs >= steadyMs) return ok(undefined);
     if (summary !== "" && nowMs >= trial.settleMs) {
-      return fail("timeout", `health gate ${gate} timed out ${trial.settleMs / 1000} s after boot: ${summary}`);
+      const isHeldBack = gate === "B" && (await pathExists(ports.host, CLOCK_SUSPECT_PATH));
+      const deadlineMs = trial.settleMs + (isHeldBack ? SUSPECT_CLOCK_WAIT_MS : 0);
+      if (nowMs >= deadlineMs)
+        return fail("timeout", `health gate ${gate} timed out ${deadlineMs / 1000} s after boot: ${summary}`);
     }
     run.report(
       `gate ${gate}: ${summary === "" ? `as healthy as before; must stay stable for ${steadyMs / 1000} s` : summary}`,

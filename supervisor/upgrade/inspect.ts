@@ -13,6 +13,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import {
   findDefaultRoute,
+  isBmcAddress,
   listGlobalAddresses,
   isPhysicalNic,
   isVirtualUplink,
@@ -56,7 +57,10 @@ export async function readPreStartHealth(
   const isOurs = (link: NetworkLink): boolean =>
     isUplink(link) || document.wireguard.some(({ name }) => name === link.name);
   const links = network.value.links.filter((link) => isOurs(link) && link.isUp && listGlobalAddresses(link).length > 0);
-  const present = links.flatMap((link) => listGlobalAddresses(link).map(({ address }) => address));
+  const bmcLinks = network.value.links.filter(
+    (link) => link.isBmc === true || link.addresses.some((own) => isBmcAddress(link, own)),
+  );
+  const present = [...links, ...bmcLinks].flatMap((link) => link.addresses.map(({ address }) => address));
   const recorded = state.baseline.get()?.addresses ?? {};
   const missing = findLostNodeAddresses(recorded, present);
   const mounts = await readMountReports(host, listDocumentMountPoints(document));
@@ -64,6 +68,7 @@ export async function readPreStartHealth(
     hasDaemon: await hasDaemon(ports),
     hostname: (await readHostnameAndOsInfo(host)).hostname,
     links: links.map(({ name }) => name),
+    ...(bmcLinks.length > 0 && { bmcLinks: bmcLinks.map(({ name }) => name) }),
     uplinks: network.value.links.filter(isUplink).map(({ name }) => name),
     addresses: findLostNodeAddresses(recorded, []).filter((address) => !missing.includes(address)),
     hasDefaultRoute: findDefaultRoute(network.value.routes) !== undefined,

@@ -16,6 +16,8 @@ export interface HostHealthBeforeK0s {
   readonly links: readonly string[];
   /** The interfaces to the site's network that exist, with or without an address. Older releases do not record them. */
   readonly uplinks?: readonly string[];
+  /** The interfaces to the machine's own BMC. Older releases list them in `links`. */
+  readonly bmcLinks?: readonly string[];
   /** The node's current addresses that k0s was configured with. */
   readonly addresses: readonly string[];
   readonly hasDefaultRoute: boolean;
@@ -61,7 +63,9 @@ const findMissing = (before: readonly string[], now: readonly string[]): readonl
   before.filter((each) => !now.includes(each));
 
 const findNetworkRegressions = (before: HostHealthBeforeK0s, now: HostHealthBeforeK0s): readonly string[] => [
-  ...findMissing(before.links, now.links).map((link) => `interface ${link} is down or has no address`),
+  ...findMissing(before.links, [...now.links, ...(now.bmcLinks ?? [])]).map(
+    (link) => `interface ${link} is down or has no address`,
+  ),
   ...findMissing(before.addresses, now.addresses).map((address) => `the address ${address} is missing`),
   ...(before.hasDefaultRoute && !now.hasDefaultRoute ? ["there is no default route"] : []),
   ...(before.hasNameServer && !now.hasNameServer ? ["there is no DNS server"] : []),
