@@ -4,7 +4,7 @@
  */
 import { DEFAULT_ROUTE_METRIC } from "../../config/schema/links.ts";
 import { isSameIpAddress } from "../../config/ip.ts";
-import { listGlobalAddresses, isPhysicalNic, type NetworkLink, type NetworkState } from "../machine/facts.ts";
+import { isPhysicalNic, type NetworkLink, type NetworkState } from "../machine/facts.ts";
 
 export interface DesiredLinkState {
   /** The link's name, or the permanent MAC address of a network interface. */
@@ -43,7 +43,9 @@ export function listUnmetLinkConditions(wanted: readonly DesiredLinkState[], net
     if (link === undefined) return [`interface ${id} was not found`];
     if (!link.hasCarrier) return [`${id} has no carrier`];
     const stable = link.addresses.filter(({ isTransient }) => isTransient !== true);
-    const isLeased = lease === undefined || listGlobalAddresses(link, lease).some(({ isDynamic }) => isDynamic);
+    const isLeased =
+      lease === undefined ||
+      link.addresses.some(({ family, scope, isDynamic }) => family === lease && scope === "global" && isDynamic);
     return [
       ...addresses
         .filter((address) => !stable.some((other) => isSameIpAddress(address, other.address)))

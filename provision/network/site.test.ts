@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { BMC_LINK_GROUP, parseIpLinks } from "../machine/facts.ts";
 import { parseDocument } from "../../config/load.ts";
 import { unwrap } from "../../test/support/unwrap.ts";
+import { listUnmetLinkConditions, parseDesiredLinkState } from "./parse.ts";
 import { describeMissingSiteAddress } from "./site.ts";
 
 const port = (ifname: string, hasCarrier: boolean, local?: string, more = {}) => ({
@@ -40,4 +41,10 @@ test("an IPv6 address that arrives before the lease is not enough for an IPv4 cl
 test("the image's network file puts a BMC's interface into the group that Corium reads", async () => {
   const file = new URL("../../iso/rootfs/usr/lib/systemd/network/79-corium-bmc.network", import.meta.url);
   expect(await Bun.file(file).text()).toContain(`\nGroup=${BMC_LINK_GROUP}\n`);
+});
+
+test("a BMC's lease is enough for a link that the document lists with dhcp4", () => {
+  const links = unwrap(parseIpLinks(JSON.stringify([port("usb0", true, "169.254.1.2")])));
+  const wanted = parseDesiredLinkState("Name=usb0\nRequiredForOnline=yes\nDHCP=ipv4\n");
+  expect(listUnmetLinkConditions([wanted], { links, routes: [] })).toEqual([]);
 });
