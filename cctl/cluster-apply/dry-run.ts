@@ -28,7 +28,7 @@ import {
 } from "./model.ts";
 import { explainTunnelRefusal, toTunnelFields } from "./plan-tunnel.ts";
 import type { ReadSecret } from "./secrets.ts";
-import { findMemberOfName, isBeingSetUp } from "./select.ts";
+import { findMemberOfName, keepsItsDocument } from "./select.ts";
 import type { ApplySession } from "./session.ts";
 import { MISSING_CHART_FILE_HINT } from "../../config/messages/addons.ts";
 import { isChartFileName, listChartFiles } from "../../config/chart-files.ts";
@@ -48,7 +48,7 @@ export async function dryRunMachines(
   const endpoint = findReachableEndpoint(machines);
   const planned = await mapConcurrently(machines, async (one): Promise<Result<PlannedMachine, AppError>> => {
     const problems = lintMachine(one, members, request);
-    if (isBeingSetUp(one)) return ok({ ...one, ...one.current, action: "continue", secrets: {}, problems });
+    if (keepsItsDocument(one)) return ok({ ...one, ...one.current, action: "continue", secrets: {}, problems });
     // The founder must come up for the others to finish, even if it has yet to get its document.
     const isPostponed = isUnfinished && one.machine.name !== founder;
     const leavingSingle = explainLeavingSingle(one, machines, request);

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { fail } from "../../lib/core/app-error.ts";
 import { lintMachine } from "./lint.ts";
 import type { ApplyRequest, InspectedMachine } from "./model.ts";
-import { checkFoundingMachineListed } from "./select.ts";
+import { checkFoundingMachineListed, keepsItsDocument } from "./select.ts";
 
 const [address, mac] = ["192.0.2.11", "52:54:00:00:00:11"];
 
@@ -26,4 +26,13 @@ test("while the members are unknown, a failed first boot is retried only with th
   const lint = (text: string) => lintMachine({ ...failed, text }, fail("etcd", "no quorum"), {} as ApplyRequest);
   expect(lint("first")).toEqual([]);
   expect(lint("edited")[0]?.message).toContain("members are unknown");
+});
+
+test.each([
+  ["waiting", "edited", false],
+  ["waiting", "first", true],
+  ["running", "edited", true],
+])("a first boot that is %s keeps its document instead of the %s one: %p", (state, text, isKept) => {
+  const status = { operation: { kind: "bootstrap" }, setup: { state } };
+  expect(keepsItsDocument({ ...({ status, current: { text: "first" } } as InspectedMachine), text })).toBe(isKept);
 });

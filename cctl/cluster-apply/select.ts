@@ -12,11 +12,15 @@ import {
   planProblem,
 } from "./model.ts";
 
-/** True if the machine's installation or first boot is under way, so that it accepts no other document. */
+/** True if the machine's installation or first boot is under way. */
 export const isBeingSetUp = ({ status, current }: InspectedMachine): boolean =>
   !status.bootstrapped &&
   current !== undefined &&
   (status.operation !== undefined || status.setup?.state === "running" || status.setup?.state === "done");
+
+/** A machine that is being set up takes another document only while it waits, perhaps for a mistyped name. */
+export const keepsItsDocument = (one: InspectedMachine & { readonly text: string }): boolean =>
+  isBeingSetUp(one) && (one.status.setup?.state !== "waiting" || one.current?.text === one.text);
 
 const hasFoundingDocument = (one: InspectedMachine): boolean =>
   isController(one) && one.current !== undefined && one.current.document.join === undefined;

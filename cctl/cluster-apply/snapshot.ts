@@ -30,7 +30,7 @@ import {
   chooseFounder,
   filterRecordsOfEndpoint,
   findOtherMachineOfName,
-  isBeingSetUp,
+  keepsItsDocument,
 } from "./select.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
 
@@ -82,7 +82,7 @@ export async function takeClusterSnapshot(
   const tunnels = saved.ok ? await saveFoundTunnels(session, rendered.value) : saved;
   if (!tunnels.ok) return tunnels;
 
-  const isUnfinished = rendered.value.some((one) => isBeingSetUp(one) && one.current?.text !== one.text);
+  const isUnfinished = rendered.value.some((one) => keepsItsDocument(one) && one.current?.text !== one.text);
   const readSecret = secrets.value.read;
   const machines = await dryRunMachines(session, rendered.value, { founder, members, isUnfinished, readSecret });
   if (context.io.signal.aborted) return interruptedFailure();
