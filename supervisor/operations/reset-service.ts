@@ -1,4 +1,5 @@
 /** Plans and starts a reset for the API. A separate process executes it (supervisor/operations/reset.ts). */
+import { BOOTSTRAP_UNIT, createBootstrapControl } from "../node/bootstrap-control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
@@ -86,10 +87,20 @@ export function createResetService(input: ResetServiceInput): ResetService {
     },
     async begin(request, { plan }, requester) {
       const atMs = host.clock.nowMs();
-      if (request.isClone === true) {
-        const failureReason = "this operation was running on the original node when its disk was cloned";
+      const cancelInterrupted = (failureReason: string): void => {
         for (const { id } of listInterruptedOperations(state))
           getOperationHandle(input, id).end({ phase: "cancelled", failureReason });
+      };
+      if (request.isClone === true)
+        cancelInterrupted("this operation was running on the original node when its disk was cloned");
+      // A first boot may wait without a limit, for a cluster or a disk that will never come.
+      if (
+        state.operations.running()?.kind === "bootstrap" &&
+        (await createBootstrapControl(host, paths).state()) === "waiting"
+      ) {
+        const stopped = await host.systemd.stop(BOOTSTRAP_UNIT);
+        if (!stopped.ok) return stopped;
+        cancelInterrupted("the node was reset while its first boot waited");
       }
       const run = beginOperation(input, "reset", requester, [...plan.leave, ...plan.erase]);
       if (!run.ok)

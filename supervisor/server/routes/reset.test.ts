@@ -1,4 +1,4 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { getRecordedInventory } from "../../../test/machines/machines.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { addFakeTpmPrograms } from "../../../test/support/fake-cryptsetup/system-volumes.ts";
@@ -9,6 +9,8 @@ import { formatSiteDocument, HUB_PEER, TUNNEL } from "../../../test/support/tunn
 import { ok } from "../../../lib/core/result.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
 import { parseResetIntent } from "../../../provision/reset/intent.ts";
+import { beginOperation } from "../../../state/runner.ts";
+import { unwrap } from "../../../test/support/unwrap.ts";
 import { createInMemoryState } from "../../../state/open.ts";
 import { createResetService } from "../../operations/reset-service.ts";
 
@@ -52,6 +54,23 @@ describe("POST /v1/lifecycle/reset", () => {
     expect(await plan()).toMatchObject({ status: 409, json: { reason: "tpm-unusable" } });
     addFakeTpmPrograms(host);
     expect((await plan()).json["erased"]).toContainEqual(expect.stringContaining("the recovery key"));
+  });
+
+  test.each([
+    ["waiting", 202, "cancelled"],
+    ["running", 409, "running"],
+  ] as const)("a reset during a first boot that is %s gets the status %d", async (setupState, status, phase) => {
+    const { api, host, state } = await createNode();
+    const run = unwrap(beginOperation({ host, state, version: "1" }, "bootstrap", { kind: "document" }));
+    host.put(`${paths.runDir}/bootstrap.json`, JSON.stringify({ kind: "bootstrap", state: setupState }));
+    const reset = host.unitTable.get("corium-reset.service");
+    const unit = reset && { ...reset, activeState: "activating" };
+    if (unit !== undefined) host.unitTable.set("corium-bootstrap.service", unit);
+    spyOn(state.operations, "abandoned").mockImplementation(() =>
+      unit?.activeState === "activating" ? [] : state.operations.list().filter(({ id }) => id === run.id),
+    );
+    const response = await api.call("POST", route, { json: { destroyCluster: true, confirm: "node1" } });
+    expect([response.status, state.operations.list().at(-1)?.phase]).toEqual([status, phase]);
   });
 
   test("a dry run lists what is erased, kept and left, and writes nothing", async () => {

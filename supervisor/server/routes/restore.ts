@@ -192,8 +192,13 @@ async function handleRestore({
 async function refuseBusy({ host, paths, state, bootstrap }: ApiServices): Promise<ErrorResponse | undefined> {
   const isProvisioning = state.baseline.get() === undefined && (await bootstrap.settled()) === "running";
   const running = state.operations.running();
-  if (running !== undefined)
-    return problem(409, formatOperationBusyMessage(running), { reason: "busy", operation: running.id });
+  if (running !== undefined) {
+    const isWaiting = running.kind === "bootstrap" && (await bootstrap.state()) === "waiting";
+    const message = isWaiting
+      ? "the node has started its first boot and is waiting, as `cctl status` shows; run `cctl reset` on it first"
+      : formatOperationBusyMessage(running);
+    return problem(409, message, { reason: "busy", operation: running.id });
+  }
   if (!isProvisioning && !(await isResetInProgress(host, paths))) return undefined;
   return problem(409, `the node is being ${isProvisioning ? "provisioned" : "reset"}; wait for that to finish`, {
     reason: "busy",
