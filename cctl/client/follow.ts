@@ -176,20 +176,33 @@ export async function listOperations(client: NodeClient): Promise<Result<readonl
   return answer.ok ? ok(answer.value.json.operations) : answer;
 }
 
+const SETUP_STATUS_INTERVAL_MS = 10_000;
+
 /** Waits for a bootstrap operation that is not in `knownIds`. Returns its ID, or undefined on a timeout or an abort. */
 export async function waitForNewBootstrap(
-  { clock, io }: CctlContext,
+  context: CctlContext,
   client: NodeClient,
   knownIds: readonly string[],
   timeoutMs: number,
 ): Promise<string | undefined> {
+  const { clock, io } = context;
   const isNew = ({ id, kind }: Operation): boolean => kind === "bootstrap" && !knownIds.includes(id);
   const findId = () => listOperations(client).then((listed) => (listed.ok ? listed.value.find(isNew)?.id : undefined));
-  return pollUntil(
-    clock,
-    { timeoutMs, intervalMs: reconnectIntervalMs, maxIntervalMs: MAX_NODE_POLL_INTERVAL_MS, signal: io.signal },
-    findId,
-  );
+  const polling = { intervalMs: reconnectIntervalMs, maxIntervalMs: MAX_NODE_POLL_INTERVAL_MS, signal: io.signal };
+  const show = createProgressLine(context);
+  let id: string | undefined;
+  for (let untilMs = clock.monotonicMs() + timeoutMs; clock.monotonicMs() < untilMs;) {
+    id = await pollUntil(clock, { ...polling, timeoutMs: SETUP_STATUS_INTERVAL_MS }, findId);
+    if (id !== undefined || io.signal.aborted) break;
+    // The node waits for its network and its disks before the operation starts, and that time does not count.
+    const node = await client.get("/v1/node");
+    const setup = node.ok ? node.value.json.setup : undefined;
+    if (setup?.state !== "waiting") continue;
+    show(setup.message);
+    untilMs = clock.monotonicMs() + timeoutMs;
+  }
+  show(undefined);
+  return id;
 }
 
 const interruptedError = (client: NodeClient, kind: Operation["kind"]): Result<never, AppError> =>
