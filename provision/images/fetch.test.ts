@@ -261,3 +261,12 @@ test("an installation copies a bundle from the boot media, and detects a wrong h
   expect(await executor.check(step, context)).toEqual(ok("done"));
   expect(host.text(imageBundlePath("/run/corium/install/data/corium/waiting-images", k0s))).toBe(k0s.content);
 });
+
+test("a first boot waits for a late server, and an apply does not", async () => {
+  const { host, change, warnings } = createMachine();
+  const server = flakyServer(shop.content);
+  host.setHttp(async (request) => (host.clock.monotonicMs() < 600_000 ? fail("dns", "not resolved") : server(request)));
+  expect(await change([SERVED])).toContain("not resolved");
+  expect(await change([SERVED], "first-boot")).toBe("done");
+  expect(warnings).toContain("waiting up to 30 min for the server of image bundle shop");
+});

@@ -3,7 +3,7 @@
  * installed or none.
  */
 import { K0S_IMAGES_DIR, INCOMING_IMAGES_DIRECTORY } from "../../k0s/paths.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import { type BootFacts, PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -18,12 +18,16 @@ import {
   type DeclaredImageBundle,
   imageBundlePath,
 } from "../../lib/images/bundle.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
 import { installImageBundle, moveImageBundleToImportLast } from "./order.ts";
 import { parseImageBundleList } from "../../render/images.ts";
 import { copyImageBundle, prepareImageBundleDirectory, removeImageBundles, readFileSizeBytes } from "./store.ts";
 import { decompressImageBundleFile, verifyAndSyncOrDeleteImageBundle } from "./verify.ts";
 
 const SEED_MOUNT = "/run/corium/seed/images";
+/** The wait has a limit, because a node that has started to write its files accepts no corrected document. */
+const LATE_SERVER_WAIT_MS = 30 * 60_000;
+const LATE_SERVER_POLL_MS = 60_000;
 
 /**
  * These hooks never remove an installed bundle, so an undo needs neither the USB drive nor the server, and a boot waits
@@ -40,7 +44,9 @@ export const imageBundleChangeHooks: FileChangeHooks = {
       if (!preferred.ok) warn(preferred.error.message);
       return ok(undefined);
     }
-    const placed = dropped.ok ? await installAllBundles(host, wanted, warn) : dropped;
+    const placed = dropped.ok
+      ? await installAllBundles(host, wanted, warn, reason === "first-boot" ? LATE_SERVER_WAIT_MS : 0)
+      : dropped;
     if (!placed.ok) {
       await removePartialFetches();
       return placed;
@@ -72,6 +78,7 @@ async function installAllBundles(
   host: Host,
   wanted: readonly DeclaredImageBundle[],
   warn: (message: string) => void,
+  serverWaitMs: number,
 ): Promise<Result<void, AppError>> {
   const fetched = new Map<DeclaredImageBundle, string>();
   for (const bundle of wanted) {
@@ -79,7 +86,17 @@ async function installAllBundles(
     const path = imageBundlePath(INCOMING_IMAGES_DIRECTORY, bundle, "fetch");
     const isAlreadyAccepted =
       (await readFileSizeBytes(host, imageBundlePath(PENDING_IMAGES_DIRECTORY, bundle))) !== undefined;
-    const result = await fetchBundle(host, bundle, path);
+    const onWait = (): void =>
+      warn(`waiting up to ${serverWaitMs / 60_000} min for the server of image bundle ${bundle.name}`);
+    const result = await pollUntil(
+      host.clock,
+      { timeoutMs: serverWaitMs, intervalMs: LATE_SERVER_POLL_MS, onWait },
+      () => fetchBundle(host, bundle, path),
+      (attempt) =>
+        attempt.ok ||
+        bundle.url === undefined ||
+        !hasErrorCode(attempt.error, "dns", "unreachable", "refused", "timeout"),
+    );
     const sealed = result.ok
       ? await verifyAndSyncOrDeleteImageBundle(host, path, bundle, { warn, isAlreadyAccepted })
       : result;
