@@ -3,7 +3,7 @@ import { BMC_LINK_GROUP, parseIpLinks } from "../machine/facts.ts";
 import { parseDocument } from "../../config/load.ts";
 import { unwrap } from "../../test/support/unwrap.ts";
 import { listUnmetLinkConditions, parseDesiredLinkState } from "./parse.ts";
-import { describeMissingSiteAddress } from "./site.ts";
+import { describeMissingSiteAddress, findLinkByHints } from "./site.ts";
 
 const port = (ifname: string, hasCarrier: boolean, local?: string, more = {}) => ({
   ifname,
@@ -47,4 +47,15 @@ test("a BMC's lease is enough for a link that the document lists with dhcp4", ()
   const links = unwrap(parseIpLinks(JSON.stringify([port("usb0", true, "169.254.1.2")])));
   const wanted = parseDesiredLinkState("Name=usb0\nRequiredForOnline=yes\nDHCP=ipv4\n");
   expect(listUnmetLinkConditions([wanted], { links, routes: [] })).toEqual([]);
+});
+
+test.each([
+  ["52:54:00:00:00:02", "eno2"],
+  ["2001:db8:0::5", "eno1"],
+  ["eno2", "eno2"],
+  ["no:such", undefined],
+  ["192.0.2.999", undefined],
+])("the hint %s names %p among links with IPv4 and IPv6 addresses", (hint, name) => {
+  const ports = [port("eno1", true, "2001:db8::5"), port("eno2", true, "192.0.2.5", { address: "52:54:00:00:00:02" })];
+  expect(findLinkByHints(unwrap(parseIpLinks(JSON.stringify(ports))), [hint])?.name).toBe(name);
 });

@@ -1,6 +1,6 @@
 /** Pure functions that find a machine's links to the site's network, and describe what they still lack. */
 import type { Document } from "../../config/document.ts";
-import { getIpFamily, isSameIpAddress } from "../../config/ip.ts";
+import { getIpFamily, normalizeIp } from "../../config/ip.ts";
 import { overlayNodeAddress } from "../../k0s/addresses.ts";
 import { listLinkMembers } from "../../render/network.ts";
 import { isBmcAddress, listGlobalAddresses, listUplinks } from "../machine/facts.ts";
@@ -47,7 +47,8 @@ export function describeMissingSiteAddress(document: Document, network: NetworkS
 export function findLinkByHints(links: readonly NetworkLink[], hints: readonly string[]): NetworkLink | undefined {
   return hints.flatMap((hint) =>
     links.filter(
-      (link) => linkMatchesId(link, hint) || link.addresses.some(({ address }) => isSameIpAddress(address, hint)),
+      (link) =>
+        linkMatchesId(link, hint) || link.addresses.some(({ address }) => normalizeIp(address) === normalizeIp(hint)),
     ),
   )[0];
 }
