@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, uti
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { CLOCK_SET_MARKER_PATH } from "../provision/machine/read-clock.ts";
-import { CLOCK_SUSPECT_PATH } from "../supervisor/node/clock-problem.ts";
+import { CLOCK_SUSPECT_PATH, SUSPECT_CLOCK_WAIT_MS } from "../supervisor/node/clock-problem.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "corium-clock-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -80,7 +80,7 @@ test.each([
   [
     "the node was online for 2 min",
     `online_after=60; ${touchAfter(900, CLOCK_SET_MARKER_PATH)}`,
-    ["ready after 180 s", RESTART_TIMERS],
+    [`ready after ${60 + SUSPECT_CLOCK_WAIT_MS / 1000} s`, RESTART_TIMERS],
   ],
   [
     "10 min have passed offline",

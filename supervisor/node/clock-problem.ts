@@ -73,7 +73,7 @@ export async function findClockProblems(node: ClockDependencies): Promise<readon
     suspicion.kind === "set-back"
       ? `${suspicion.reason}: ${FIX}`
       : `${suspicion.reason}; it reads ${formatIsoMinute(host.clock.nowMs())}: confirm or ${FIX}`,
-    ...(isWaiting ? ["k0s waits for NTP, up to 2 min after the network is up"] : []),
+    ...(isWaiting ? [`k0s waits for NTP, up to ${SUSPECT_CLOCK_WAIT_MS / 60_000} min after the network is up`] : []),
     ...(pausesRetention(suspicion) ? ["old backups are not deleted meanwhile"] : []),
   ];
   return [{ name: "clock", message: parts.join("; ") }];
