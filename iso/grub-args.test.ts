@@ -1,7 +1,8 @@
 /** Checks what boot/slot-args.ts assumes about the command lines that the boot loaders build. */
 import { expect, test } from "bun:test";
 import { describeDroppedKernelArgs, MAX_SLOT_ARGS_LENGTH, selectPersistentKernelArguments } from "../boot/slot-args.ts";
-import { renderInstalledGrubConfig, renderMediaGrubConfig } from "./grub.ts";
+import { renderInstalledGrubConfig } from "./grub-installed.ts";
+import { renderMediaGrubConfig } from "./grub-media.ts";
 import { renderIpxeScript } from "./ipxe.ts";
 
 const CONSOLES = "console=tty0 console=ttyS0,115200";

@@ -2,12 +2,9 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import {
-  GRUB_BIOS_MODULES,
-  renderInstalledGrubConfig,
-  renderMediaEarlyGrubConfig,
-  renderMediaGrubConfig,
-} from "./grub.ts";
+import { renderInstalledGrubConfig } from "./grub-installed.ts";
+import { renderMediaEarlyGrubConfig, renderMediaGrubConfig } from "./grub-media.ts";
+import { GRUB_BIOS_MODULES } from "./grub.ts";
 import { renderIpxeScript } from "./ipxe.ts";
 import { testNeeding } from "../test/runner/needs.ts";
 

@@ -1,6 +1,7 @@
 /** Renders the script that iPXE runs to boot the live system. */
 import { defaultConsolesOf } from "../boot/slot-args.ts";
-import { type BootMediaImage, formatFixedKernelArgs } from "./grub.ts";
+import type { BootMediaImage } from "./grub-media.ts";
+import { formatFixedKernelArgs } from "./grub.ts";
 
 /** Renders `boot.ipxe`. It fetches files relative to its own URL, reports each failure and retries forever. */
 export function renderIpxeScript(

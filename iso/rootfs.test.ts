@@ -9,7 +9,8 @@ import { ADMIN_KUBECONFIG_PATH } from "../k0s/paths.ts";
 import { LOCKED_REASON_PATH, nodePaths } from "../lib/core/paths.ts";
 import { FIREWALL_RULES_FILE, FIREWALL_UNIT } from "../render/firewall/model.ts";
 import { UPGRADE_LOCK_GRANT_TIMER_UNIT, UPGRADE_GRANT_UNIT } from "../supervisor/upgrade/auto/grant-watch.ts";
-import { renderInstalledGrubConfig, renderMediaGrubConfig } from "./grub.ts";
+import { renderInstalledGrubConfig } from "./grub-installed.ts";
+import { renderMediaGrubConfig } from "./grub-media.ts";
 import { MASKED_UNITS } from "./masks.ts";
 import { IMAGE_PACKAGES, PRUNED_IMAGE_PATHS } from "./packages.ts";
 

@@ -3,7 +3,9 @@ import { cpSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { MBR_BOOT_CODE_BYTES } from "../../boot/loader.ts";
 import { BIOS_DISK_FINDER } from "../../cctl/netboot/model.ts";
-import { GRUB_BIOS_MODULES, installedGrubPrefix, renderDiskFinderGrubConfig } from "../grub.ts";
+import { installedGrubPrefix } from "../grub-installed.ts";
+import { renderDiskFinderGrubConfig } from "../grub-media.ts";
+import { GRUB_BIOS_MODULES } from "../grub.ts";
 import { runInChroot } from "./base.ts";
 
 /** Builds a disk image that holds only GRUB. Unpatched, the boot sector loads the core image from the next sectors. */

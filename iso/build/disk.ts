@@ -19,7 +19,7 @@ import { encodeBootEnv, encodeInstallationIdEnv, encodeSlotEnv, createInitialBoo
 import type { BootEnv } from "../../boot/bootenv.ts";
 import { efiProgramPathsOf } from "../../boot/loader-files.ts";
 import { type Architecture, ARCHITECTURES } from "../../lib/core/architecture.ts";
-import { renderInstalledGrubConfig } from "../grub.ts";
+import { renderInstalledGrubConfig } from "../grub-installed.ts";
 import {
   GRUB_COMPATIBLE_EXT4_OPTIONS,
   getPartitionByRole,

@@ -3,7 +3,9 @@ import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmS
 import { join } from "node:path";
 import { Glob } from "bun";
 import { type Architecture, ARCHITECTURES } from "../../lib/core/architecture.ts";
-import { GRUB_BIOS_MODULES, installedGrubPrefix, renderDiskFinderGrubConfig } from "../grub.ts";
+import { installedGrubPrefix } from "../grub-installed.ts";
+import { renderDiskFinderGrubConfig } from "../grub-media.ts";
+import { GRUB_BIOS_MODULES } from "../grub.ts";
 import { checkInitrdContents, findMissingMicrocode } from "../initrd-content.ts";
 import {
   runInChroot,

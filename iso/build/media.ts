@@ -4,7 +4,7 @@ import { basename, join } from "node:path";
 import { efiProgramPathsOf, listBootloaderFiles, removableMediaPathOf } from "../../boot/loader-files.ts";
 import { ARCHITECTURE_FILE, BIOS_DISK_FINDER, LOADER_DIRECTORY } from "../../cctl/netboot/model.ts";
 import { ARCHITECTURES } from "../../lib/core/architecture.ts";
-import { renderMediaEarlyGrubConfig, renderMediaGrubConfig } from "../grub.ts";
+import { renderMediaEarlyGrubConfig, renderMediaGrubConfig } from "../grub-media.ts";
 import { renderIpxeScript } from "../ipxe.ts";
 import { buildEmbeddedConfigCpio } from "../baked.ts";
 import type { BootFilesArtifact } from "./initrd.ts";

@@ -18,7 +18,7 @@ import { Glob } from "bun";
 import { listBootloaderFiles } from "../../boot/loader-files.ts";
 import { KERNEL_FILES } from "../../boot/slot-files.ts";
 import { type Architecture, ARCHITECTURES } from "../../lib/core/architecture.ts";
-import { renderInstalledGrubConfig } from "../grub.ts";
+import { renderInstalledGrubConfig } from "../grub-installed.ts";
 import { findForbiddenImageFiles } from "../image-content.ts";
 import { MASKED_GENERATORS, MASKED_UNITS, RESCUE_TARGET_ALIASES } from "../masks.ts";
 import {

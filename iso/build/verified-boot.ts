@@ -8,13 +8,9 @@ import { SIGNED_SLOT_FILES } from "../../boot/slot-files.ts";
 import { findPemCertificates } from "../../lib/bundle/signer-chain.ts";
 import { ARCHITECTURES } from "../../lib/core/architecture.ts";
 import { buildEmbeddedConfigCpio } from "../baked.ts";
-import {
-  GRUB_VERIFIED_MODULES,
-  VERIFIED_BUILT_IN_COMMANDS,
-  VERIFIED_EARLY_GRUB_CONFIG,
-  renderInstalledGrubConfig,
-  renderMediaGrubConfig,
-} from "../grub.ts";
+import { VERIFIED_EARLY_GRUB_CONFIG, renderInstalledGrubConfig } from "../grub-installed.ts";
+import { renderMediaGrubConfig } from "../grub-media.ts";
+import { GRUB_VERIFIED_MODULES, VERIFIED_BUILT_IN_COMMANDS } from "../grub.ts";
 import { GRUB_TOOLS_DIRECTORY, runInChroot } from "./base.ts";
 import type { BootFilesArtifact } from "./initrd.ts";
 import { BuildError, computeCacheKey, hashDirectoryTrees, runBuildTool, runCachedStage } from "./run.ts";

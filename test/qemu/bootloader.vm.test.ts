@@ -5,7 +5,7 @@ import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { BootloaderAnswer } from "../../api/upgrade.ts";
-import { renderInstalledGrubConfig } from "../../iso/grub.ts";
+import { renderInstalledGrubConfig } from "../../iso/grub-installed.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { createRawImage, writeImageBytes } from "./harness/disk.ts";
 import { BOOT_TIMEOUT_MS, createEncryptedVmNode } from "./harness/encrypted-node.ts";

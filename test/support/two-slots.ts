@@ -1,5 +1,5 @@
 /**
- * An in-memory bootstrapped node with two slots. A boot follows GRUB's rules (iso/grub.ts) and then does what the units
+ * An in-memory bootstrapped node with two slots. A boot follows GRUB's rules (iso/grub-installed.ts) and then does what the units
  * do: it runs the daemon's recovery, runs the trial if its flag is set, and starts k0s unless it is held. Both releases
  * run this code; the older one's files are invented, as if it had a different renderer.
  */

@@ -161,7 +161,7 @@ export function extractBootEnvFromEsp(esp: DiskImageView, directory: string): Bu
 const GRUB_SIGNATURE = "# GRUB Environment Block\n";
 
 /**
- * GRUB, the installer and the first boot treat a boot environment without the signature as missing (iso/grub.ts,
+ * GRUB, the installer and the first boot treat a boot environment without the signature as missing (iso/grub-installed.ts,
  * provision/install/write-table.ts).
  */
 export const hasGrubSignature = (environment: Buffer | undefined): environment is Buffer =>
