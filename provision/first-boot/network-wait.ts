@@ -14,7 +14,7 @@ import { describeAwaitedOnLinks, describeMissingSiteAddress } from "../network/s
 
 /** A port takes up to 5 s for its carrier, and a switch up to 30 s more. */
 export const CARRIER_DEADLINE_MS = 45_000;
-/** networkd's DHCP requests have backed off by the time that such a switch forwards them. */
+/** A switch may drop DHCP requests for 30 s after the carrier, and networkd doubles its pause after each lost one. */
 export const LEASE_DEADLINE_MS = 90_000;
 
 /** Returns true if the document itself says in which network the node's address is. */

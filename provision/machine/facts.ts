@@ -212,6 +212,9 @@ export const listUplinks = (
 export const isBmcAddress = (link: NetworkLink, { address, isDynamic }: LinkAddress): boolean =>
   link.isBmc === true || (isDynamic && isInAnyRange(["169.254.0.0/16"], address));
 
+export const isBmcLink = (link: NetworkLink): boolean =>
+  link.isBmc === true || link.addresses.some((own) => isBmcAddress(link, own));
+
 /** Lists the addresses at which other machines can reach a link. */
 export const listGlobalAddresses = (link: NetworkLink, family?: 4 | 6): readonly LinkAddress[] =>
   link.addresses.filter(

@@ -8,7 +8,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
-import { isBmcAddress, listGlobalAddresses, type NetworkLink, type NetworkState } from "../machine/facts.ts";
+import { isBmcLink, listGlobalAddresses, type NetworkLink, type NetworkState } from "../machine/facts.ts";
 import { NETWORKD, runCommand, SETTLE_MS } from "./hooks.ts";
 import { readNetwork } from "./read.ts";
 import { describeMissingSiteAddress, listSiteLinks } from "./site.ts";
@@ -38,12 +38,11 @@ export async function prepareSiteAddress(
   );
   if (!network.ok) return network;
   for (const link of listLinksBeforeSite(document, network.value)) {
-    const isBmc = link.isBmc === true || link.addresses.some((own) => isBmcAddress(link, own));
     let done: Result<void, AppError> = ok(undefined);
     if (document.wireguard.some(({ name }) => name === link.name)) {
       report(`recreating ${link.name}, because k0s would take its address as the node's`);
       done = await recreateTunnel(host, link);
-    } else if (isBmc && runsControlPlane(document)) {
+    } else if (isBmcLink(link) && runsControlPlane(document)) {
       report(`setting ${link.name} down, because k0s would take the address of this link to the BMC as the node's`);
       done = await runCommand(host, ["ip", "link", "set", "dev", link.name, "down"]);
     }

@@ -3,18 +3,16 @@ import type { Document } from "../../config/document.ts";
 import { getIpFamily, normalizeIp } from "../../config/ip.ts";
 import { overlayNodeAddress } from "../../k0s/addresses.ts";
 import { listLinkMembers } from "../../render/network.ts";
-import { isBmcAddress, listGlobalAddresses, listUplinks } from "../machine/facts.ts";
+import { isBmcLink, listGlobalAddresses, listUplinks } from "../machine/facts.ts";
 import type { NetworkLink, NetworkState } from "../machine/facts.ts";
 import { linkMatchesId } from "./parse.ts";
 
 /** Lists the uplinks that can have an address on the site's network, which excludes a BMC and the members of a bond. */
 export function listSiteLinks(document: Pick<Document, "links">, network: NetworkState): readonly NetworkLink[] {
   const members = (document.links ?? []).flatMap(listLinkMembers);
-  const leadsToBmc = (link: NetworkLink): boolean =>
-    link.isBmc === true ||
-    (listGlobalAddresses(link, 4).length === 0 && link.addresses.some((own) => isBmcAddress(link, own)));
+  const leadsOnlyToBmc = (link: NetworkLink): boolean => isBmcLink(link) && listGlobalAddresses(link, 4).length === 0;
   return listUplinks(document, network).filter(
-    (link) => !leadsToBmc(link) && !members.some((id) => linkMatchesId(link, id)),
+    (link) => !leadsOnlyToBmc(link) && !members.some((id) => linkMatchesId(link, id)),
   );
 }
 

@@ -13,7 +13,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import {
   findDefaultRoute,
-  isBmcAddress,
+  isBmcLink,
   listGlobalAddresses,
   isPhysicalNic,
   isVirtualUplink,
@@ -57,9 +57,7 @@ export async function readPreStartHealth(
   const isOurs = (link: NetworkLink): boolean =>
     isUplink(link) || document.wireguard.some(({ name }) => name === link.name);
   const links = network.value.links.filter((link) => isOurs(link) && link.isUp && listGlobalAddresses(link).length > 0);
-  const bmcLinks = network.value.links.filter(
-    (link) => link.isBmc === true || link.addresses.some((own) => isBmcAddress(link, own)),
-  );
+  const bmcLinks = network.value.links.filter(isBmcLink);
   const present = [...links, ...bmcLinks].flatMap((link) => link.addresses.map(({ address }) => address));
   const recorded = state.baseline.get()?.addresses ?? {};
   const missing = findLostNodeAddresses(recorded, present);
