@@ -9,6 +9,7 @@ import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
+import { MAX_INPUT_BYTES } from "./input-files.ts";
 import { findDocument } from "../../config/find-document.ts";
 import { readDisksInUse, readDiskInventory } from "../../disks/read-inventory.ts";
 import { diskStepExecutors } from "../../disks/run-steps.ts";
@@ -146,7 +147,7 @@ async function readCmdline(host: Host): Promise<string> {
 }
 
 async function readDocumentFile(host: Host, path: string): Promise<DocumentSearchResult> {
-  const bytes = await host.files.read(path, { maxBytes: 2_097_152 });
+  const bytes = await host.files.read(path, { maxBytes: MAX_INPUT_BYTES });
   if (!bytes.ok) return { kind: "failed", error: bytes.error, retryable: false, notes: [] };
   const source = evaluateDocumentSource({ origin: path, isOurs: true }, bytes.value, []);
   if (source.kind !== "none") return source;

@@ -23,6 +23,7 @@ import { isClockSynced, isClockVerified } from "../../provision/machine/read-clo
 import { type FirstBootNetworkDependencies, createFirstBootNetworkSetup } from "../../provision/first-boot/network.ts";
 import { hasNetworkSettings } from "../../render/network.ts";
 import { importSeedSecrets } from "../../provision/machine/store-secrets.ts";
+import { watchInputFile } from "./input-files.ts";
 import { createNetworkWait } from "./node-link.ts";
 import { createBootstrapRemoteWait } from "./remote-wait.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
@@ -140,7 +141,7 @@ export async function waitUntilProvisioningAllowed(
 ): Promise<Result<ValidatedBootstrapDocument, AppError>> {
   const { host, reporter, signal } = services;
   let current = first;
-  let lastText = await readConfigText(services);
+  const hasFileChanged = await watchInputFile(host, services.paths.config);
   let hasWaited = false;
   let network = prepareNetwork(services, current);
   for (;;) {
@@ -163,9 +164,7 @@ export async function waitUntilProvisioningAllowed(
       reporter.emit({ state: "waiting", message: blocker });
       await host.clock.sleep(pollMs, signal);
       if (signal?.aborted === true) return fail("stopped", "stopped while waiting for a claim or a document");
-      const currentText = await readConfigText(services);
-      if (currentText === lastText) continue;
-      lastText = currentText;
+      if (!(await hasFileChanged())) continue;
     }
     const next = await reloadDocument(services, current);
     if (!next.ok) return next;
@@ -294,12 +293,12 @@ export async function findInstallDocument(
 ): Promise<Result<ValidatedBootstrapDocument | DocumentNotFound, AppError>> {
   const { host, reporter, signal } = services;
   for (;;) {
-    const lastText = await readConfigText(services);
+    const hasFileChanged = await watchInputFile(host, services.paths.config);
     const obtained = await findAndValidateDocument(services);
     if (!obtained.ok || obtained.value.document === undefined) return obtained;
     const { document, awaitsTime } = obtained.value;
     if (!awaitsTime || document.install === undefined || hasNetworkSettings(document)) return obtained;
-    while ((await readConfigText(services)) === lastText) {
+    while (!(await hasFileChanged())) {
       const dates = await findDateBlocker(services, obtained.value);
       if (!dates.ok) return dates;
       if (dates.value === undefined) return obtained;
@@ -308,11 +307,6 @@ export async function findInstallDocument(
       if (signal?.aborted === true) return fail("stopped", "stopped while waiting for the right time");
     }
   }
-}
-
-async function readConfigText({ host, paths }: BootstrapServices): Promise<string> {
-  const text = await host.files.readText(paths.config, { maxBytes: 2_097_152 });
-  return text.ok ? text.value : "";
 }
 
 function formatErrorChain(error: AppError): string {

@@ -8,6 +8,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { createRemoteWait, type RemoteWait } from "../../provision/first-boot/remote-wait.ts";
 import type { OperationHandle } from "../../state/runner.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
+import { readInputFile } from "./input-files.ts";
 
 export async function createBootstrapRemoteWait(
   { host, paths, state, reporter }: BootstrapServices,
@@ -21,9 +22,9 @@ export async function createBootstrapRemoteWait(
     // Only the wait for the operator CA, which precedes the operation, is made pointless by a claim.
     let isChanged = run === undefined && hasChanged("claim", state.claim.get()?.fingerprint ?? "");
     for (const path of [paths.config, ...secretFiles]) {
-      const text = await host.files.readText(path, { maxBytes: 2_097_152 });
+      const text = await readInputFile(host, path);
       // A secret that arrives for the first time replaces nothing.
-      if (text.ok || path === paths.config) isChanged = hasChanged(path, text.ok ? text.value : "") || isChanged;
+      if (text !== undefined || path === paths.config) isChanged = hasChanged(path, text ?? "") || isChanged;
     }
     return isChanged;
   };

@@ -10,6 +10,7 @@ import {
   listRequiredDiskRefs,
 } from "../../provision/first-boot/awaited-disks.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
+import { readInputFile } from "./input-files.ts";
 import type { ValidatedBootstrapDocument } from "./load-document.ts";
 
 /** A selector that can match several disks is not resolved until this long after boot. */
@@ -79,9 +80,9 @@ function createNewDocumentCheck({ host, paths, findDocument }: BootstrapServices
   let lastText: string | undefined;
   let isNew = false;
   return async (): Promise<boolean> => {
-    const text = await host.files.readText(paths.config, { maxBytes: 2_097_152 });
-    if (isNew || !text.ok || text.value === lastText) return isNew;
-    lastText = text.value;
+    const text = await readInputFile(host, paths.config);
+    if (isNew || text === undefined || text === lastText) return isNew;
+    lastText = text;
     const source = await findDocument();
     isNew = source.kind !== "found" || source.sha256 !== sha256;
     return isNew;
