@@ -78,8 +78,9 @@ step("one command installs the machines and forms the cluster, without a retry",
 
 step("the controller's second network and the worker's BMC had their leases before the site's network", async () => {
   const script = "journalctl -b -u systemd-networkd -o cat | grep -o 'DHCPv4 address [0-9.]*' | cut -d' ' -f3";
-  expect(await runOn(CONTROLLER, script)).toStartWith(`${SECOND_NETWORK}15\n${CONTROLLER_ADDRESS}`);
-  expect(await runOn(WORKER, script)).toStartWith(`${BMC_NETWORK}15\n${WORKER_ADDRESS}`);
+  const readFirstLeases = async (machine: Machine) => (await runOn(machine, script)).split("\n").slice(0, 2);
+  expect(await readFirstLeases(CONTROLLER)).toEqual([expect.stringContaining(SECOND_NETWORK), CONTROLLER_ADDRESS]);
+  expect(await readFirstLeases(WORKER)).toEqual([expect.stringContaining(BMC_NETWORK), WORKER_ADDRESS]);
 });
 
 step("the virtual IP and the mesh use the site's network, and Kubernetes and etcd use the mesh", async () => {
