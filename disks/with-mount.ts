@@ -19,7 +19,7 @@ const baseName = (device: string): string => device.slice(device.lastIndexOf("/"
 export async function withTemporaryMount<T>(
   host: Host,
   device: string,
-  type: "ext4" | "vfat",
+  type: "ext4" | "vfat" | "squashfs",
   access: "ro" | "rw",
   work: (root: string) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {

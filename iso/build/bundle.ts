@@ -4,6 +4,7 @@ import { basename, join } from "node:path";
 import { KERNEL_FILES } from "../../boot/slot-files.ts";
 import { raucSlotLinkPath } from "../../boot/slot-links.ts";
 import {
+  BUNDLE_IMAGE_FILES,
   BUNDLE_KEYRING_FILE,
   type ImageRelease,
   type ReleaseMetadata,
@@ -133,10 +134,10 @@ build=${encodeBundleManifest({ release, documentSchema: buildMinimalJsonSchema()
 format=verity
 
 [image.rootfs]
-filename=root.img
+filename=${BUNDLE_IMAGE_FILES.root}
 
 [image.boot]
-filename=boot.img
+filename=${BUNDLE_IMAGE_FILES.boot}
 `;
 
 /**
@@ -160,14 +161,14 @@ export function buildUpgradeBundle(
     mkdirSync(target);
     const content = join(options.work, "bundle");
     mkdirSync(content);
-    hardLinkOrCopy(image.file, join(content, "root.img"));
-    buildBootImage(boot, join(content, "boot.img"), options);
+    hardLinkOrCopy(image.file, join(content, BUNDLE_IMAGE_FILES.root));
+    buildBootImage(boot, join(content, BUNDLE_IMAGE_FILES.boot), options);
     const release: ReleaseMetadata = {
       ...options.release,
       digest: image.rootHash,
       hashOffsetBytes: image.hashOffsetBytes,
       rootBytes: statSync(image.file).size,
-      bootBytes: statSync(join(content, "boot.img")).size,
+      bootBytes: statSync(join(content, BUNDLE_IMAGE_FILES.boot)).size,
     };
     writeFileSync(join(content, "manifest.raucm"), raucManifest(release));
     const file = join(target, "bundle");

@@ -73,3 +73,6 @@ export function k0sMinorDistance(
   const [before, after] = [k0sMinorOf(from.k0sVersion), k0sMinorOf(to.k0sVersion)];
   return before === undefined || after === undefined ? 0 : after - before;
 }
+
+/** The partition images in a bundle. A node that writes them without RAUC relies on these names. */
+export const BUNDLE_IMAGE_FILES = { root: "root.img", boot: "boot.img" } as const;

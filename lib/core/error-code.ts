@@ -338,6 +338,7 @@ type ListedCode =
   | "protocol"
   | "quorum"
   | "rauc"
+  | "rauc-too-old"
   | "raw-socket"
   | "read-back"
   | "read-only"

@@ -8,7 +8,6 @@ import {
   type BundleChunkSource,
   type BundleByteRange,
 } from "../../lib/bundle/assemble.ts";
-import type { UpgradeBundleInfo } from "../../lib/bundle/parse.ts";
 import {
   computeChunkDigests,
   MAX_UPGRADE_BUNDLE_BYTES,
@@ -16,7 +15,7 @@ import {
   type ChunkDigest,
   totalChunkBytes,
 } from "../../lib/bundle/chunks.ts";
-import { verifyUpgradeBundle } from "../../lib/bundle/rauc.ts";
+import { type VerifiedBundle, verifyUpgradeBundle } from "../../lib/bundle/rauc.ts";
 import { readStoredChunkList, computeFileChunks } from "../../lib/bundle/read-chunks.ts";
 import { findKernelArgumentValue, parseCmdline } from "../../config/cmdline.ts";
 import { withTemporaryMount } from "../../disks/with-mount.ts";
@@ -165,7 +164,7 @@ async function findRunningSlot(
 
 export interface UpgradeBundleInboxDependencies extends UpgradeDependencies {
   /** Verifies the bundle's signature and integrity, and returns its metadata. */
-  readonly checkInbox: () => Promise<Result<UpgradeBundleInfo, AppError>>;
+  readonly checkInbox: () => Promise<Result<VerifiedBundle, AppError>>;
 }
 
 /**
@@ -176,7 +175,7 @@ export interface UpgradeBundleInboxDependencies extends UpgradeDependencies {
 export function withCachedBundleCheck(ports: UpgradeDependencies): UpgradeBundleInboxDependencies {
   const { host } = ports;
   const { large } = host;
-  let cached: { readonly stat: FileStat; readonly info: UpgradeBundleInfo } | undefined;
+  let cached: { readonly stat: FileStat; readonly info: VerifiedBundle } | undefined;
   return {
     ...ports,
     host: {

@@ -4,8 +4,7 @@
  * booted.
  */
 import { checkUpgradeAllowed } from "../../lib/bundle/upgrade-rules.ts";
-import type { ReleaseMetadata } from "../../lib/bundle/model.ts";
-import { installUpgradeBundle, verifyRootPartition } from "../../lib/bundle/rauc.ts";
+import { type VerifiedBundle, verifyRootPartition } from "../../lib/bundle/rauc.ts";
 import type { BootSlot } from "../../boot/bootenv.ts";
 import type { StageUpgradeBody, UpgradePlan } from "../../api/upgrade.ts";
 import { formatSize } from "../../lib/core/size.ts";
@@ -14,12 +13,12 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { findDocumentErrorsUnderSchema } from "./document-lint.ts";
 import { downloadUpgradeBundle } from "./download.ts";
-import { INCOMING_BUNDLE_PATH, type UpgradeBundleInboxDependencies } from "./inbox.ts";
+import type { UpgradeBundleInboxDependencies } from "./inbox.ts";
 import { readPersistentKernelArgs } from "./inspect.ts";
 import type { OsUpgradeStartOptions, UpgradeStartResult, UpgradeDependencies } from "./model.ts";
 import { planUpgrade } from "./plan.ts";
 import { withReleaseStagedInSlot, writeSlotReleases } from "./records.ts";
-import { readSlotEnvOfRelease, findSlotDevices, createSlotSymlinks, type SlotDevices, writeSlotEnv } from "./slots.ts";
+import { readSlotEnvOfRelease, findSlotDevices, type SlotDevices, writeSlotEnv } from "./slots.ts";
 import {
   checkDefaultSlotBooted,
   upgradeBusyFailure,
@@ -27,7 +26,7 @@ import {
   type NodeSlotState,
   readNodeSlotState,
 } from "./status.ts";
-import { releaseTemporaryMount } from "../../disks/with-mount.ts";
+import { writeBundleToSlot } from "./write-bundle.ts";
 
 const STEPS = {
   download: { id: "stage:download", title: "download the bundle" },
@@ -37,7 +36,7 @@ const STEPS = {
 } as const;
 
 interface CheckedBundle {
-  readonly release: ReleaseMetadata;
+  readonly bundle: VerifiedBundle;
   readonly slots: Record<BootSlot, SlotDevices>;
   readonly plan: UpgradePlan;
   readonly isStaged: boolean;
@@ -123,23 +122,21 @@ async function checkBundleFits(
     releases.isStaged &&
     other.release?.digest === release.digest &&
     (await readSlotEnvOfRelease(ports, other.slot, release)).ok;
-  return ok({ release, slots: slots.value, plan, isStaged });
+  return ok({ bundle: bundle.value, slots: slots.value, plan, isStaged });
 }
 
 async function writeToSlot(
   ports: UpgradeDependencies,
   node: NodeSlotState,
-  { release, slots }: CheckedBundle,
+  { bundle, slots }: CheckedBundle,
   run: OperationHandle,
 ): Promise<void> {
   const { host, state } = ports;
-  const { slot } = node.other;
+  const [{ slot }, { release }] = [node.other, bundle];
   const written = await run.step(STEPS.write, async () => {
     writeSlotReleases(state, withReleaseStagedInSlot(node.releases, slot, undefined));
     run.report(`writing ${formatSize(release.rootBytes + release.bootBytes)} into slot ${slot}`);
-    const released = await releaseTemporaryMount(host, slots[slot].boot.path);
-    const linked = released.ok ? await createSlotSymlinks(ports, slots) : released;
-    return linked.ok ? installUpgradeBundle(host, INCOMING_BUNDLE_PATH) : linked;
+    return writeBundleToSlot(ports, bundle, slots, slot);
   });
   if (!written.ok) return failOperation(run, written.error);
   const verified = await run.step(STEPS.verify, async () => {
