@@ -69,7 +69,9 @@ async function expectHealthyAtOwnAddress({ member, node }: (typeof machines)[num
   expect(status.addresses.filter(({ type }) => type === "InternalIP")).toMatchObject([{ address: node.address }]);
   // The simulator does not publish the API server's address.
   if (!lab.k0s.isReal) return;
-  const query = ["get", "endpointslice", "kubernetes", "-o", "jsonpath={.endpoints[*].addresses[*]}"];
+  // With `cluster.endpoint`, the slice is mirrored from k0s's Endpoints object and has a generated name.
+  const selector = "kubernetes.io/service-name=kubernetes";
+  const query = ["get", "endpointslices", "-l", selector, "-o", "jsonpath={.items[*].endpoints[*].addresses[*]}"];
   expect(await eventually("the API's endpoint", async () => (await api.kubectl(query)) || undefined)).toBe(api.address);
 }
 
