@@ -66,7 +66,8 @@ test(
     boot(FUTURE, async ({ console, shell }) => {
       const jobs = "until systemctl list-jobs | grep -q 'clock-wait.*running'; do sleep 1; done; systemctl list-jobs";
       expect(await shell.must(jobs, TIMEOUT_MS)).toMatch(/k0scontroller.service +start +waiting/);
-      await console.expect(/problem: the clock has jumped ahead[^]*s set time/, TIMEOUT_MS);
+      await console.expect(/s set time/, TIMEOUT_MS);
+      expect(console.text()).toContain("problem: the clock has jumped ahead");
       expect((await operator.cctl(["time", "set", "n1", "--yes"])).stderr).toContain(
         "pressing s on the node's console",
       );
