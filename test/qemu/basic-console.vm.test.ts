@@ -42,9 +42,10 @@ test.each<[string, Partial<VmOptions>]>([
   withVm(
     { name: "basic-console", memoryMiB: 1024, hasScreen: true, shell: false, forwards: [7443], ...source },
     async (vm) => {
-      const keys = setInterval(() => vm.console.send(ESCAPE), 200);
+      // Escape opens the hidden menu of a disk, but restarts the visible one of the ISO.
+      const keys = source.disks && setInterval(() => vm.console.send(ESCAPE), 200);
       await vm.console.expect(/without graphics drivers and serial port/, BOOT_MS).finally(() => clearInterval(keys));
-      await Bun.sleep(1000);
+      if (keys) await Bun.sleep(1000);
       vm.console.send(`${END}\r`);
       await until("the API", () => acceptsTls(vm.port(7443)), { limitMs: BOOT_MS, everyMs: 3000 });
       expect(vm.console.text()).not.toMatch(/phase:|fingerprint:|systemd/);

@@ -39,7 +39,7 @@ test(
       await shell.waitReady(BOOT_MS);
       const crash = "until [ -d /sys/module/efi_pstore ]; do sleep 1; done; sleep 2; echo c >/proc/sysrq-trigger";
       await shell.must(`(${crash}) >/dev/null 2>&1 &`);
-      await console.expect(/Rebooting in 10 seconds/, BOOT_MS);
+      await console.expect(/Rebooting in 10 seconds/, BOOT_MS, { unless: /Kernel panic - not syncing: [^s]/ });
     });
     await withVm(machine, async ({ console, shell }) => {
       await console.expect(/the kernel panicked in an earlier boot \(sysrq/, BOOT_MS);

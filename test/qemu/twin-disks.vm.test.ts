@@ -55,7 +55,7 @@ step("the first boot waits for the late disk, and mirrors the two disks", async 
   await vm.shell.waitReady(LIMIT_MS);
   await markClockSynchronized(vm.shell);
   await vm.shell.must(`cat >/etc/corium/config.yaml <<'EOF'\n${DOCUMENT}EOF`);
-  await vm.console.expect(/waiting for a disk that matches .*LATE/, LIMIT_MS);
+  await vm.console.expect(/waiting: a disk that matches .*LATE/, LIMIT_MS);
   expect(await vm.writeCount("FIRST")).toBe(0);
   await vm.plug("LATE");
   await operator.waitInService("node1", LIMIT_MS);
@@ -67,10 +67,9 @@ step("a boot after a power loss waits for the late disk instead of degrading the
   await vm.kill();
   await vm.stop();
   vm = await startVm(machine);
-  await vm.console.expect(/^phase: /m, LIMIT_MS);
-  await vm.shell.waitReady(LIMIT_MS);
-  await vm.shell.must("until grep -q ^md /proc/mdstat; do sleep 0.5; done", LIMIT_MS);
+  await vm.console.expect(/array data: waiting for members, found 1 of 2/, LIMIT_MS);
   await vm.plug("LATE");
+  await vm.shell.waitReady(LIMIT_MS);
   await vm.shell.must("until mountpoint -q /srv/data; do sleep 1; done", LIMIT_MS);
   expect(await vm.shell.must("cat /srv/data/file /proc/mdstat")).toMatch(/^precious\n[^]*\[UU\]/);
 });
