@@ -45,7 +45,10 @@ test(
       await console.expect(/the kernel panicked in an earlier boot \(sysrq/, BOOT_MS);
       await shell.waitReady(BOOT_MS);
       expect(await shell.must("cat /var/log/kernel-panic.log")).toContain("Kernel panic - not syncing: sysrq");
-      expect(await shell.must("ls /sys/fs/pstore /sys/firmware/efi/efivars")).not.toMatch(/dmesg-|dump-/);
+      expect(await shell.must("ls /sys/fs/pstore")).toBe("");
+      // efivarfs keeps the name of a variable that pstore has deleted, but reads each content from the firmware.
+      const countBytes = (name: string) => shell.must(`cat /sys/firmware/efi/efivars/${name}-* 2>/dev/null | wc -c`);
+      expect([await countBytes("dump"), await countBytes("BootCurrent")]).toEqual(["0", "6"]);
     });
   },
   3 * BOOT_MS,

@@ -13,6 +13,7 @@ import { createSystemDiskOverlay } from "./harness/installed.ts";
 
 const LIMIT_MS = 900_000;
 const DOCUMENT = `role: single
+node: { name: node1 }
 api: { enabled: true }
 raid: [{ name: data, level: 1, devices: [{ serial: FIRST }, { serial: LATE }], mountPoint: /srv/data }]
 `;
