@@ -31,7 +31,10 @@ export interface StoredBackup {
 
 /** The response of `GET /v1/backup`: the list of stored backups. */
 export interface BackupsAnswer {
-  /** The backups, newest first, including those that other nodes wrote to the same destination. */
+  /**
+   * The backups, including those that other nodes wrote to the same destination. They are grouped by sender and cluster,
+   * starting with this node's own. Each group is newest first, which differs from the order of `at` if a clock was wrong.
+   */
   readonly backups: readonly StoredBackup[];
   /** One message for each backup destination that could not be listed. */
   readonly problems: readonly string[];
@@ -47,7 +50,7 @@ export interface BackupStanding {
   readonly good?: { readonly name: string; readonly at: string; readonly sizeBytes: number };
   /** When the backup after the last good one is due. This time may be in the past. */
   readonly due?: string;
-  /** Present if the last backup failed, a backup is overdue, or backups cannot be made. */
+  /** Present if the last backup failed, a backup is overdue or dated in the future, or backups cannot be made. */
   readonly problem?: string;
 }
 

@@ -19,6 +19,7 @@ import {
   verifyBackup,
 } from "../client/backup.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { describeUnusualBackups, readBackupListing, selectNewestBackup } from "../client/stored-backups.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatBackupList, formatBackupManifest } from "../output/backup.ts";
@@ -154,27 +155,33 @@ async function createAndFetch(
   return printBackup(context, await takeVerifiedBackup(context, client.value, { file, others }));
 }
 
-async function listBackups(context: CctlContext, { positionals: [node = ""] }: ParsedArguments): CommandResult {
-  const client = await createNodeClient(context, node);
-  const response = client.ok ? await client.value.get("/v1/backup") : client;
-  if (!response.ok) return response;
-  printResponse(context, response.value, formatBackupList);
-  return ok(response.value.json.problems.length === 0 ? cctlExitCodes.done : cctlExitCodes.failed);
+function printWarnings(context: CctlContext, warnings: readonly string[]): void {
+  for (const warning of warnings) context.io.err(`cctl: warning: ${escapeControlChars(warning)}\n`);
 }
 
-async function findNewestBackup(client: NodeClient, sender: string | undefined): Promise<Result<string, AppError>> {
+async function listBackups(context: CctlContext, { positionals: [node = ""] }: ParsedArguments): CommandResult {
+  const client = await createNodeClient(context, node);
+  if (!client.ok) return client;
+  const response = await client.value.get("/v1/backup");
+  if (!response.ok) return response;
+  printResponse(context, response.value, formatBackupList);
+  const listing = await readBackupListing(client.value, response.value.json, context.clock.nowMs());
+  printWarnings(context, describeUnusualBackups(listing));
+  return ok(listing.problems.length === 0 ? cctlExitCodes.done : cctlExitCodes.failed);
+}
+
+async function findNewestBackup(
+  context: CctlContext,
+  client: NodeClient,
+  sender: string | undefined,
+): Promise<Result<string, AppError>> {
   const response = await client.get("/v1/backup");
   if (!response.ok) return response;
-  const { backups, problems } = response.value.json;
-  const found = backups.find((each) => each.sender === sender);
-  if (found !== undefined) return ok(found.name);
-  const senders = [...new Set(backups.flatMap((each) => each.sender ?? []))].map((name) => escapeControlChars(name));
-  return fail("no-backup", `${client.label} has no backup of ${sender ?? "its own"}`, {
-    details: problems,
-    ...(senders.length === 0
-      ? {}
-      : { hint: `the node holds backups for other nodes: pass --sender ${senders.join(" or ")}` }),
-  });
+  const listing = await readBackupListing(client, response.value.json, context.clock.nowMs());
+  const newest = selectNewestBackup(client, listing, sender);
+  if (!newest.ok) return newest;
+  printWarnings(context, newest.value.warnings);
+  return ok(newest.value.name);
 }
 
 /**
@@ -189,7 +196,7 @@ async function fetchStored(
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   const sender = flags.get("sender");
-  const name = requestedName === undefined ? await findNewestBackup(client.value, sender) : ok(requestedName);
+  const name = requestedName === undefined ? await findNewestBackup(context, client.value, sender) : ok(requestedName);
   const saved = name.ok ? await downloadBackup(context, client.value, name.value, flags.get("file"), sender) : name;
   if (!saved.ok) return saved;
   if (key.ok) return printBackup(context, await verifyBackup(context, saved.value, key.value));

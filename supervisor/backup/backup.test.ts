@@ -24,6 +24,7 @@ import { createBackupWithinOperation } from "./create.ts";
 import { ON_DEMAND_BACKUP_DIR } from "./model.ts";
 import { SCHEDULED_BACKUP_MAX_WAIT_MS, runScheduledBackup } from "./operation.ts";
 import { createBackupStatusReader } from "./status.ts";
+import { listStoredBackups } from "./stored.ts";
 
 const ann = await generateBackupKeyPair();
 const BACKUP_DIR = "/srv/data/backups";
@@ -43,8 +44,13 @@ async function runNextDay(node: FakeBackups): Promise<string> {
 }
 
 const parseBackupDays = (names: Iterable<string>): readonly string[] =>
-  [...names].flatMap((name) => /corium-n1-\w{8}-2026(\d{4})T[\d.]+Z\.tar\.age$/.exec(name)?.[1] ?? []);
+  [...names].flatMap((name) => /corium-n1(?:_seq\d+)?-\w{8}-2026(\d{4})T[\d.]+Z\.tar\.age$/.exec(name)?.[1] ?? []);
 const storedBackupDays = ({ host }: FakeBackups, directory = BACKUP_DIR) => parseBackupDays(host.paths(directory));
+async function listDaysNewestFirst({ ports }: FakeBackups): Promise<readonly string[]> {
+  const document = createCurrentDocumentReader(ports.state)()?.document;
+  if (document === undefined) throw new Error("the node has no document");
+  return parseBackupDays((await listStoredBackups(ports, document)).backups.map(({ name }) => name));
+}
 const readBackupStatus = ({ ports }: FakeBackups) =>
   createBackupStatusReader(ports)(createCurrentDocumentReader(ports.state)()?.document);
 
@@ -219,7 +225,7 @@ describe("retention", () => {
     ]);
   });
 
-  test("deletes nothing while the clock is ahead, and does not count those backups afterwards", async () => {
+  test("deletes nothing while the clock is ahead, and lets those backups expire afterwards", async () => {
     const node = createNode(`path: ${BACKUP_DIR}, keep: 2`);
     await runNextDay(node);
     node.host.put(CLOCK_SUSPECT_PATH, "ahead 1\n");
@@ -230,17 +236,31 @@ describe("retention", () => {
     node.host.drop(CLOCK_SUSPECT_PATH);
     advanceClock(node, -59 * DAY_MS);
     await runNextDay(node);
+    expect(await listDaysNewestFirst(node)).toEqual(["0105", "0304", "0303", "0102"]);
     await runNextDay(node);
-    expect(storedBackupDays(node)).toEqual(["0105", "0106", "0303", "0304"]);
+    expect(await listDaysNewestFirst(node)).toEqual(["0106", "0105"]);
   });
 
-  test("keeps the new backup and those with a later date after the clock was set back", async () => {
-    const node = createNode(`path: ${BACKUP_DIR}, keep: 1`);
+  test("keeps the backups that were made last after the clock was set back", async () => {
+    const node = createNode();
     advanceClock(node, 20 * DAY_MS);
     await runNextDay(node);
     advanceClock(node, -10 * DAY_MS);
     await runNextDay(node);
-    expect(storedBackupDays(node)).toEqual(["0113", "0122"]);
+    expect(await listDaysNewestFirst(node)).toEqual(["0113", "0122"]);
+    await runNextDay(node);
+    expect(await listDaysNewestFirst(node)).toEqual(["0114", "0113"]);
+  });
+
+  test("orders on-demand and scheduled backups together under a clock that keeps falling back", async () => {
+    const node = createNode();
+    advanceClock(node, 20 * DAY_MS);
+    await runNextDay(node);
+    advanceClock(node, -5 * DAY_MS);
+    await createBackupWithinOperation(node.ports, { step: (_, work) => work() }, { isScheduled: false });
+    advanceClock(node, -5 * DAY_MS);
+    await runNextDay(node);
+    expect(await listDaysNewestFirst(node)).toEqual(["0113", "0117", "0122"]);
   });
 
   test("deletes nothing if the new backup fails read-back verification", async () => {
@@ -330,6 +350,17 @@ describe("an S3 bucket", () => {
     expect(s3.objects.get(last.replace(BACKUP_DIR, "a/b"))).toEqual(node.host.node(last)?.content);
   });
 
+  test("lets a new machine whose clock is behind continue the order, whatever another site stores", async () => {
+    const node = createNodeWithBucket();
+    advanceClock(node, 20 * DAY_MS);
+    await runNextDay(node);
+    s3.objects.set("a/b/corium-n1-00000000-20260301T000000.000Z.tar.age", Buffer.from("theirs"));
+    const replacement = createBackupTestNode(node.ports.state.baseline.get()?.document.text ?? "");
+    replacement.host.put("/etc/corium/secrets/s3", TEST_S3_CREDENTIALS.secret);
+    expect(await runNextDay(replacement)).toBe("good");
+    expect(await listDaysNewestFirst(replacement)).toEqual(["0102", "0102", "0122", "0301"]);
+  });
+
   test("receives the backup even if the directory's disk is missing, but the run fails", async () => {
     const node = createNodeWithBucket(`secretAccessKey: ${TEST_S3_CREDENTIALS.secret}`);
     node.free.delete("/srv/data");
@@ -415,6 +446,16 @@ describe("the backup status", () => {
     advanceClock(node, -301 * DAY_MS);
     await node.host.clock.sleep(2 * DAY_MS);
     expect((await readBackupStatus(node))?.problem).toStartWith("the backup due at 2026-01-02T00:00:00Z");
+  });
+
+  test("reports a last backup that is dated in the future, until the next one", async () => {
+    const node = createNode();
+    advanceClock(node, 300 * DAY_MS);
+    await runNextDay(node);
+    advanceClock(node, -301 * DAY_MS);
+    expect((await readBackupStatus(node))?.problem).toStartWith("the last backup is dated 2026-10-29T00:00:00Z");
+    await runNextDay(node);
+    expect(await readBackupStatus(node)).not.toHaveProperty("problem");
   });
 
   test("computes the due time from when the schedule changed, not from the last backup", async () => {

@@ -7,10 +7,11 @@ import type { AgeDecryptionKey } from "../../lib/archive/age.ts";
 import { createEncryptedBackup, verifyStoredBackup } from "../../lib/archive/archive.ts";
 import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import type { BackupContent, BackupMetadata } from "../../lib/archive/model.ts";
-import { formatBackupFileName, findBackupsToPrune } from "../../lib/archive/names.ts";
+import { findBackupsToPrune, nameNextBackup } from "../../lib/archive/order.ts";
 import { isRetentionPaused } from "../node/clock-problem.ts";
 import { tapStream } from "../../lib/archive/stream.ts";
 import { usableAgeRecipients } from "../../config/age-key.ts";
+import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import {
   type DatastoreKind,
@@ -35,7 +36,11 @@ import {
   NO_BACKUP_KEY_ERROR,
   type BackupDestination,
 } from "./model.ts";
-import { createOnDemandBackupDestination, createScheduledBackupDestinations } from "./destinations.ts";
+import {
+  createDirectoryBackupDestination,
+  createOnDemandBackupDestination,
+  createScheduledBackupDestinations,
+} from "./destinations.ts";
 import { recordBackupFailure, recordBackupSuccess } from "./records.ts";
 import { readReserveBytesAt } from "../space/filesystems.ts";
 
@@ -108,16 +113,18 @@ export async function planBackup(
   if (!caCertificate.ok) return caCertificate;
   const cluster = { name: document.cluster.name, id: computeClusterId(caCertificate.value) };
   const datastore = document.storage.type;
+  const places = isScheduled
+    ? createScheduledBackupDestinations(ports, document)
+    : [createOnDemandBackupDestination(ports, document)];
+  const existing = await listEarlierBackups(ports, document, places);
   const at = new Date(host.clock.nowMs()).toISOString();
   return ok({
-    name: formatBackupFileName(baseline.hostname, cluster.id, at),
+    name: nameNextBackup(existing, { hostname: baseline.hostname, clusterId: cluster.id, at }),
     source: { at, role, cluster, baseline },
     recipients,
     datastore,
     staging: k0sBackupStagingDirectory(datastore, listDocumentMountPoints(document)),
-    places: isScheduled
-      ? createScheduledBackupDestinations(ports, document)
-      : [createOnDemandBackupDestination(ports, document)],
+    places,
     keep:
       backup !== undefined && (isScheduled || backup.path === ON_DEMAND_BACKUP_DIR)
         ? backup.keep
@@ -125,6 +132,23 @@ export async function planBackup(
     isScheduled,
     acceptsLostQuorum: options.acceptsLostQuorum === true && datastore === "etcd",
   });
+}
+
+/**
+ * Lists the backups that the new one must follow: those in its own destinations and in the node's directories. An
+ * on-demand backup therefore never waits for the network. A destination that cannot be listed does not prevent the
+ * backup, because retention spares every backup with a higher sequence number.
+ */
+async function listEarlierBackups(
+  ports: BackupDependencies,
+  document: Document,
+  places: readonly BackupDestination[],
+): Promise<readonly { readonly name: string }[]> {
+  const directories = [ON_DEMAND_BACKUP_DIR, ...(document.backup === undefined ? [] : [document.backup.path])]
+    .filter((directory) => !places.some(({ name }) => name === directory))
+    .map((directory) => createDirectoryBackupDestination(ports, document, directory));
+  const listed = await Promise.all([...places, ...directories].map((destination) => destination.list()));
+  return listed.flatMap((each) => (each.ok ? each.value : []));
 }
 
 export async function executeBackupPlan(
@@ -264,8 +288,7 @@ async function deleteExpiredBackups(
 ): Promise<Result<void, AppError>> {
   const listed = await destination.list();
   if (!listed.ok) return listed;
-  const names = listed.value.map(({ name }) => name);
-  for (const name of findBackupsToPrune(names, verifiedName, keep)) {
+  for (const name of findBackupsToPrune(listed.value, verifiedName, keep)) {
     const removed = await destination.remove(name);
     if (!removed.ok) return removed;
   }

@@ -2,6 +2,7 @@
 import { usableAgeRecipients } from "../../config/age-key.ts";
 import type { Document } from "../../config/document.ts";
 import type { BackupStanding } from "../../api/backup.ts";
+import { isInTheFuture } from "../../lib/archive/order.ts";
 import { BACKUP_TIMER_PATH } from "../../render/backup-timer.ts";
 import { type BackupDependencies, NO_BACKUP_KEY_ERROR } from "./model.ts";
 import { readScheduledBackupRecord } from "./records.ts";
@@ -59,6 +60,10 @@ export function createBackupStatusReader(ports: BackupStatusDependencies) {
     const due = await readDueTime(schedule, good === undefined ? 0 : Date.parse(good.at));
     const isOverdue = due !== undefined && host.clock.nowMs() > Date.parse(due) + OVERDUE_GRACE_MS;
     const overdue = isOverdue ? `the backup due at ${due} was not created` : undefined;
+    const misdated =
+      good !== undefined && isInTheFuture(Date.parse(good.at), host.clock.nowMs())
+        ? `the last backup is dated ${stripMilliseconds(good.at)}, which is in the future`
+        : undefined;
     if (due === undefined && failed === undefined) {
       return {
         ...status,
@@ -66,7 +71,9 @@ export function createBackupStatusReader(ports: BackupStatusDependencies) {
       };
     }
     const problem =
-      failed === undefined ? overdue : `the last run failed at ${stripMilliseconds(failed.at)}: ${failed.reason}`;
+      failed === undefined
+        ? (overdue ?? misdated)
+        : `the last run failed at ${stripMilliseconds(failed.at)}: ${failed.reason}`;
     return {
       ...status,
       ...(due && { due }),

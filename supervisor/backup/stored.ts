@@ -1,11 +1,13 @@
 /** Lists and reads the backups in all of this node's backup destinations. */
-import { parseBackupFileName } from "../../lib/archive/names.ts";
+import { computeClusterId } from "../../lib/archive/cluster-id.ts";
+import { parseBackups, sortBackups } from "../../lib/archive/order.ts";
 import type { Document } from "../../config/document.ts";
 import { isDnsLabel } from "../../config/names.ts";
 import type { BackupsAnswer, StoredBackup } from "../../api/backup.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import type { SizedStream } from "../../lib/core/byte-stream.ts";
 import type { Result } from "../../lib/core/result.ts";
+import { readClusterCa } from "../node/cluster-ca.ts";
 import { openBackupDownload } from "./download.ts";
 import type { BackupDependencies, BackupDestination } from "./model.ts";
 import { createOnDemandBackupDestination, createScheduledBackupDestinations } from "./destinations.ts";
@@ -26,18 +28,27 @@ async function listDestination(destination: BackupDestination): Promise<BackupsA
   const listed = await destination.list();
   if (!listed.ok) return { backups: [], problems: [`${destination.name}: ${formatErrorOnOneLine(listed.error)}`] };
   const { sender } = destination;
-  const backups = listed.value.flatMap(({ name, sizeBytes }): StoredBackup[] => {
-    const at = parseBackupFileName(name)?.at;
-    return at === undefined ? [] : [{ name, at, sizeBytes, place: destination.name, ...(sender && { sender }) }];
-  });
+  const backups = parseBackups(listed.value).map(({ at, file: { name, sizeBytes } }): StoredBackup => ({
+    name,
+    at,
+    sizeBytes,
+    place: destination.name,
+    ...(sender && { sender }),
+  }));
   return { backups, problems: [] };
 }
 
+/** An older cctl fetches the first backup of the list, so the node's own cluster comes first. */
 export async function listStoredBackups(ports: BackupDependencies, document: Document): Promise<BackupsAnswer> {
   const others = hasBackupStore(document) ? await listReceivedBackupDirectories(ports, document) : [];
   const all = await Promise.all([...selectDestinations(ports, document), ...others].map(listDestination));
+  const authority = await readClusterCa(ports.host, document.role);
+  const sorted = sortBackups(
+    parseBackups(all.flatMap(({ backups }) => backups)),
+    authority && computeClusterId(authority),
+  );
   return {
-    backups: all.flatMap(({ backups }) => backups).toSorted((a, b) => b.at.localeCompare(a.at)),
+    backups: sorted.map(({ file }) => file),
     problems: all.flatMap(({ problems }) => problems),
   };
 }

@@ -97,7 +97,7 @@ function allowSenders(more: object = {}): Promise<void> {
 }
 
 function runNextDay(): Promise<CctlResult> {
-  n1.machine.setNow(n1.machine.clock.nowMs() + DAY_MS);
+  for (const machine of [n1.machine, operator]) machine.setNow(machine.clock.nowMs() + DAY_MS);
   return cctl("backup", "run", "n1");
 }
 

@@ -5,9 +5,12 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { BACKUP_TIMER_PATH } from "../../render/backup-timer.ts";
 import { cctlExitCodes } from "../../cctl/cli/context.ts";
+import { formatBackupFileName } from "../../lib/archive/names.ts";
 import { beginOperation } from "../../state/runner.ts";
+import { createBackupWithinOperation } from "../../supervisor/backup/create.ts";
+import { ON_DEMAND_BACKUP_DIR } from "../../supervisor/backup/model.ts";
 import { formatPrometheusMetrics } from "../../supervisor/server/metrics.ts";
-import { PLAINTEXT_MARKER, type FakeBackups, installFakeBackups } from "../support/fake-backups.ts";
+import { DAY_MS, PLAINTEXT_MARKER, type FakeBackups, installFakeBackups } from "../support/fake-backups.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type CctlResult, runCctl } from "../support/run-cctl.ts";
 import { TEST_S3_CREDENTIALS, startFakeS3Server } from "../support/s3-server.ts";
@@ -76,6 +79,40 @@ test("the first backup creates a key, is downloaded encrypted, and also opens wi
   expect(second.err).not.toContain("KEEP A COPY");
   const { file } = JSON.parse(second.out) as { readonly file: string };
   expect((await cctl("backup", "list", "n1")).out.split("\n")[1]).toStartWith(file);
+});
+
+test("fetches the newest backup of this cluster, and warns about one from the future", async () => {
+  const backUpAt = async (atMs: number): Promise<string> => {
+    node.machine.setNow(atMs);
+    const created = await createBackupWithinOperation(
+      backups.ports,
+      { step: (_, work) => work() },
+      { isScheduled: false, recipients: [(await cctl("backup", "key")).out.trim()] },
+    );
+    node.machine.setNow(nowMs);
+    return created.ok ? created.value.name : created.error.message;
+  };
+  const nowMs = node.machine.clock.nowMs();
+  const future = await backUpAt(nowMs + 3650 * DAY_MS);
+  expect(await cctl("backup", "fetch", "n1")).toMatchObject({
+    status: 1,
+    err: expect.stringContaining(`cctl backup fetch n1 ${future}`),
+  });
+
+  const newest = await backUpAt(nowMs - 2 * DAY_MS);
+  const otherSite = formatBackupFileName("n1", "00000000", new Date(nowMs - DAY_MS).toISOString());
+  node.machine.put(`${ON_DEMAND_BACKUP_DIR}/${otherSite}`, "theirs");
+  const warning = `${future} is dated in the future`;
+  expect(await cctl("backup", "fetch", "n1")).toMatchObject({
+    status: 0,
+    out: expect.stringContaining(`${newest} (`),
+    err: expect.stringContaining(warning),
+  });
+  const listed = await cctl("backup", "list", "n1");
+  expect([listed.status, listed.err]).toEqual([0, expect.stringContaining(warning)]);
+  expect(listed.err).toContain("belong to other clusters: 00000000");
+  expect(listed.out.match(/^corium-\S+/gm)?.join()).toBe([newest, future, otherSite].join());
+  expect((await cctl("backup", "fetch", "n1", future)).out).toContain("is a valid backup");
 });
 
 test("a refused backup command changes nothing", async () => {
