@@ -1,7 +1,7 @@
 /** Finds out which known nodes a cluster file manages. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type ClusterRecord, readClusterRecords } from "./cluster-record.ts";
+import { type ClusterRecord, type StoredClusterRecord, readClusterRecords } from "./cluster-record.ts";
 import { findRecordedName } from "./cluster-select.ts";
 import type { PinnedNode } from "./pins.ts";
 
@@ -24,10 +24,23 @@ export async function findManagedNodes(
 ): Promise<Result<readonly ManagedNode[], AppError>> {
   const records = await readClusterRecords(context, undefined);
   if (!records.ok) return records;
-  const findManaged = (pin: PinnedNode): readonly ManagedNode[] =>
-    records.value.flatMap(({ record }) => {
-      const name = findRecordedName(record, pin);
-      return name !== undefined && isManagedMachine(record, name) ? { pin, name, record } : [];
-    });
-  return ok(pins.flatMap((pin) => findManaged(pin).slice(0, 1)));
+  return ok(pins.flatMap((pin) => listRecordsOfNode(records.value, pin).slice(0, 1)));
+}
+
+/** Returns the node once for each record that manages it. */
+export const listRecordsOfNode = (records: readonly StoredClusterRecord[], pin: PinnedNode): readonly ManagedNode[] =>
+  records.flatMap(({ record }) => {
+    const name = findRecordedName(record, pin);
+    return name !== undefined && isManagedMachine(record, name) ? { pin, name, record } : [];
+  });
+
+/** A node that no record manages may be in any cluster, so the result is then `unknown`. */
+export function compareRecordedClusters(
+  records: readonly StoredClusterRecord[],
+  one: PinnedNode,
+  other: PinnedNode,
+): "same" | "other" | "unknown" {
+  const [ofOne, ofOther] = [listRecordsOfNode(records, one), listRecordsOfNode(records, other)];
+  if (ofOne.length === 0 || ofOther.length === 0) return "unknown";
+  return ofOne.some(({ record }) => ofOther.some((each) => each.record === record)) ? "same" : "other";
 }

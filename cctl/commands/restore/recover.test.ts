@@ -178,6 +178,67 @@ test.each([{ role: "worker" }, { role: undefined }, { clusterID: "theirs" }])(
   },
 );
 
+/** Makes the store know the machine 192.0.2.4 as n2 too, and records these machines as one cluster each. */
+async function createSiteWithNamesake(others: Record<number, Machine>, clusters: readonly Record<string, number>[]) {
+  const site = await createSite({}, others);
+  const config = "/home/ann/.corium/config.yaml";
+  site.host.put(config, site.host.text(config)?.replace("name: n4", "name: n2") ?? "");
+  for (const [at, cluster] of clusters.entries()) {
+    const machines = Object.entries(cluster).map(([name, number]) => [
+      name,
+      { fingerprint: fingerprintOf(number), wasInService: true },
+    ]);
+    site.host.put(
+      `/home/ann/.corium/clusters/shop@${at + 2}.json`,
+      JSON.stringify({ machines: Object.fromEntries(machines) }),
+    );
+  }
+  return site;
+}
+
+const OLDER = controller("n2", true, { clusterID: undefined });
+const LOCKED = { routes: {}, isLocked: true };
+const TWO_SITES = [{ n1: 1, n2: 2 }, { n2: 4 }];
+
+test.each<[string, Machine]>([
+  ["runs an older release", OLDER],
+  ["is locked", LOCKED],
+  ["gives no status", { routes: { "GET /v1/node": 500 } }],
+  ["was reinstalled", { routes: {}, fingerprint: fingerprintOf(9) }],
+])("is not stopped by another site's controller of the same name that %s", async (_, machine) => {
+  const { recover } = await createSiteWithNamesake({ 4: machine }, TWO_SITES);
+  expect((await recover(CONFIRMED)).status).toBe(0);
+});
+
+const ONLY_NAME = "may belong to another cluster";
+test.each<[string, Record<number, Machine>, Record<string, number>[], string]>([
+  ["reports this cluster's ID, whatever the records say", { 4: controller("n2", true) }, TWO_SITES, "has quorum"],
+  ["is recorded with the survivor", { 4: OLDER }, [{ n1: 1, n2: 4 }, { n2: 4 }], "has quorum"],
+  ["is in no record", { 4: OLDER }, [{ n1: 1 }], ONLY_NAME],
+  ["is locked and in no record", { 4: LOCKED }, [], ONLY_NAME],
+  ["has a record, but the survivor has none", { 4: OLDER }, [{ n2: 4 }], ONLY_NAME],
+  ["is at a member's address, whatever the records say", { 2: OLDER }, [{ n1: 1 }, { n2: 2 }], ONLY_NAME],
+])("refuses if a controller with a member's name %s", async (_, others, clusters, text) => {
+  const { writes, recover } = await createSiteWithNamesake(others, clusters);
+  const { status, err } = await recover(CONFIRMED);
+  expect([status, writes, err]).toEqual([1, [], expect.stringContaining(text)]);
+  expect(err.includes("--replace n1")).toBe(text === "has quorum");
+});
+
+test("refuses if a recorded member is locked, whatever its local name is", async () => {
+  const { host, recover } = await createSiteWithNamesake({ 4: LOCKED }, [{ n1: 1, n3: 4 }]);
+  await runCctl(host, ["rename", "192.0.2.4", "attic"]);
+  expect(await recover(CONFIRMED)).toMatchObject({ status: 1, err: expect.stringContaining(UNKNOWN) });
+});
+
+test("goes by names if a record is unreadable, so that it neither blocks a recovery nor hides a member", async () => {
+  const { host, machines, recover } = await createSiteWithNamesake({ 4: OLDER }, TWO_SITES);
+  host.put("/home/ann/.corium/clusters/depot.json", "{");
+  expect((await recover(CONFIRMED)).err).toContain(ONLY_NAME);
+  delete machines[4];
+  expect((await recover(CONFIRMED)).status).toBe(0);
+});
+
 test("does not restore if a controller returns during the prompt", async () => {
   const { machines, writes, recover } = await createSite();
   const beforeAnswer = () => (machines[2] = controller("n2", true));

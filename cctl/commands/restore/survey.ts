@@ -11,6 +11,8 @@ import { collectResults, ok, type Result } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { type NodeClient, connectTimeoutMs, createNodeClient } from "../../client/client.ts";
 import { mapConcurrently } from "../../client/many-nodes.ts";
+import { type StoredClusterRecord, readClusterRecords } from "../../store/cluster-record.ts";
+import { compareRecordedClusters, listRecordsOfNode } from "../../store/managed-nodes.ts";
 import { type PinnedNode, nodeHasName } from "../../store/pins.ts";
 
 export interface Survivor {
@@ -30,8 +32,32 @@ export interface RunningController {
 interface Candidate {
   readonly address: NodeApiEndpoint;
   readonly pin?: PinnedNode;
-  /** True if it has the name or the address of one of the other members. */
+  /** True if it has the address of one of the other members, or its name without being recorded in another cluster. */
   readonly isExpected: boolean;
+  /** The cluster that the store's records put it in. Without a record, a member's address counts as the same. */
+  readonly cluster: ReturnType<typeof compareRecordedClusters>;
+}
+
+function toCandidate(
+  { client, others }: Survivor,
+  records: readonly StoredClusterRecord[],
+  pin: PinnedNode,
+): Candidate | [] {
+  const address = getMachineEndpoint(pin);
+  if (address === undefined) return [];
+  const recorded = compareRecordedClusters(records, client.pin, pin);
+  const names = [
+    pin,
+    ...listRecordsOfNode(recorded === "same" ? records : [], pin).map(({ name }) => ({ ...pin, name })),
+  ];
+  const hasName = others.some((member) => names.some((each) => nodeHasName(each, member.name)));
+  const hasAddress = others.some((member) => member.address === address.host);
+  return {
+    address,
+    pin,
+    isExpected: hasAddress || (hasName && recorded !== "other"),
+    cluster: hasAddress && recorded === "unknown" ? "same" : recorded,
+  };
 }
 
 /**
@@ -44,14 +70,11 @@ export async function findRunningControllers(
 ): Promise<Result<readonly RunningController[], AppError>> {
   const pins = await context.store.nodes();
   if (!pins.ok) return pins;
-  const { others } = survivor;
-  const known = pins.value.flatMap((pin): Candidate | [] => {
-    const address = getMachineEndpoint(pin);
-    const isExpected = others.some((member) => nodeHasName(pin, member.name) || member.address === address?.host);
-    return address === undefined ? [] : { address, pin, isExpected };
-  });
-  const unknown = others
-    .map(({ address: host }): Candidate => ({ address: { host, port: API_PORT }, isExpected: true }))
+  // A damaged record must not block a recovery. Without the records, every machine with a member's name is expected.
+  const records = await readClusterRecords(context, undefined);
+  const known = pins.value.flatMap((pin) => toCandidate(survivor, records.ok ? records.value : [], pin));
+  const unknown = survivor.others
+    .map(({ address: host }): Candidate => ({ address: { host, port: API_PORT }, isExpected: true, cluster: "same" }))
     .filter(({ address }) => !known.some(({ pin }) => pin?.address === formatNodeAddress(address)));
   const found = await mapConcurrently([...known, ...unknown], (each) => inspectCandidate(context, survivor, each));
   if (context.io.signal.aborted) return fail("interrupted", "interrupted; nothing was changed");
@@ -64,13 +87,24 @@ export async function findRunningControllers(
 async function inspectCandidate(
   context: CctlContext,
   survivor: Survivor,
-  { address, pin, isExpected }: Candidate,
+  candidate: Candidate,
 ): Promise<Result<readonly RunningController[], AppError>> {
+  const { address, pin, isExpected } = candidate;
   const where = formatNodeAddress(address);
-  const refuseIfExpected = (hint: string, cause?: AppError): Result<[], AppError> => {
-    const message = `cannot tell whether the machine at ${where} still runs a controller; nothing was changed`;
-    return isExpected ? fail("members-unknown", message, { hint, ...(cause && { cause }) }) : ok([]);
+  const isAtMemberAddress = survivor.others.some((member) => member.address === address.host);
+  const refuse = (hint: string, cause?: AppError): Result<never, AppError> => {
+    const message = `cannot tell whether the machine at ${where} still runs a controller of this cluster; nothing was changed`;
+    const doubt = isAtMemberAddress
+      ? "it has a member's address, but may belong to another cluster; if so, connect to the survivor's network instead"
+      : `it has a member's name, but may belong to another cluster; if so, leave it running and run \`cctl forget ${where}\`, then \`cctl trust\` after the recovery`;
+    return fail("members-unknown", message, {
+      hint,
+      ...(candidate.cluster !== "same" && { details: [doubt] }),
+      ...(cause && { cause }),
+    });
   };
+  const refuseIfExpected = (hint: string, cause?: AppError): Result<[], AppError> =>
+    isExpected ? refuse(hint, cause) : ok([]);
   const options = { address, timeoutMs: connectTimeoutMs, signal: context.io.signal };
   const opened = await context.openConnection({ ...options, acceptsLockedNode: true });
   if (!opened.ok) return opened.error.code === "unreachable" ? ok([]) : refuseIfExpected("power it off", opened.error);
@@ -84,14 +118,25 @@ async function inspectCandidate(
   if (!client.ok) return client;
   const status = await client.value.get("/v1/node", { isQuiet: true });
   if (!status.ok) return refuseIfExpected(`check \`cctl status ${client.value.name}\`, or power it off`, status.error);
-  const { role, cluster, clusterID, hostname } = status.value.json;
-  // An older release reports no cluster ID.
-  const isSameCluster =
-    clusterID && survivor.status.clusterID
-      ? clusterID === survivor.status.clusterID
-      : cluster === survivor.status.cluster && (isExpected || survivor.others.some(({ name }) => name === hostname));
-  if (role === undefined || role === "worker" || !isSameCluster) return ok([]);
+  const { role, hostname } = status.value.json;
+  const membership = checkMembership(survivor, candidate, status.value.json);
+  if (role === undefined || role === "worker" || membership === "other") return ok([]);
+  if (membership === "unknown")
+    return refuse(`if it is a member, repair the network between it and ${survivor.client.name}, or power it off`);
   // Every release has this route, which reads the members from etcd and so succeeds only with quorum.
   const members = await client.value.get("/v1/upgrade/cluster", { isQuiet: true });
   return ok([{ client: client.value, hostname, hasQuorum: members.ok }]);
+}
+
+/** The nodes' own cluster IDs decide. An older release reports none, and other sites may use the same names. */
+function checkMembership(
+  { status, others }: Survivor,
+  candidate: Candidate,
+  { cluster, clusterID, hostname }: NodeAnswer,
+): Candidate["cluster"] {
+  if (clusterID && status.clusterID) return clusterID === status.clusterID ? "same" : "other";
+  if (cluster !== status.cluster) return "other";
+  if (candidate.cluster === "same") return "same";
+  const hasName = candidate.cluster === "unknown" && others.some(({ name }) => name === hostname);
+  return candidate.isExpected || hasName ? "unknown" : "other";
 }
