@@ -3,6 +3,7 @@ import { isIP } from "node:net";
 import { prefixErrorWithFileName } from "../../lib/archive/archive.ts";
 import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import type { ValidatedBackup, BackupManifest } from "../../lib/archive/model.ts";
+import { parseBackupFileName, toBackupClusterId } from "../../lib/archive/names.ts";
 import { collectStream } from "../../lib/archive/stream.ts";
 import type { Document } from "../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
@@ -31,6 +32,7 @@ import { readCniHandoverFromBackup } from "../../state/backup-database.ts";
 import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
+import { readScheduledBackupRecord } from "../backup/records.ts";
 import { inspectAndPlanBootstrap } from "../first-boot/inspect.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
@@ -96,6 +98,17 @@ export async function openUploadedBackup(
   return opened.ok ? opened : err(prefixErrorWithFileName("the backup", opened.error));
 }
 
+/**
+ * Decides for a node that has lost its certificates. The name of its last scheduled backup holds the start of its
+ * cluster's ID. Without such a backup, only the cluster name can be compared.
+ */
+function mayBeOwnCluster({ state }: RestoreDependencies, document: Document, { cluster }: BackupManifest): boolean {
+  const last = parseBackupFileName(readScheduledBackupRecord(state).good?.name ?? "");
+  return (
+    document.cluster.name === cluster.name && (last === undefined || last.clusterId === toBackupClusterId(cluster.id))
+  );
+}
+
 async function inspectInService(
   ports: RestoreDependencies,
   backup: ValidatedBackup,
@@ -119,8 +132,7 @@ async function inspectInService(
       hint: "try again; if the error stays, run `cctl reset`, then `cctl enroll` without a document, then restore again",
     });
   }
-  // If the node has lost its certificates, only the cluster name can be compared.
-  if (ca.ok ? computeClusterId(ca.value) !== manifest.cluster.id : document.cluster.name !== manifest.cluster.name) {
+  if (ca.ok ? computeClusterId(ca.value) !== manifest.cluster.id : !mayBeOwnCluster(ports, document, manifest)) {
     const backupCluster = `${manifest.cluster.name}, taken on ${manifest.hostname}`;
     return fail(
       "other-cluster",

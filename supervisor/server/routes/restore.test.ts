@@ -1,10 +1,13 @@
 /** Tests the restore routes on an in-memory machine, both in service and before its first boot. */
 import { describe, expect, test } from "bun:test";
+import { computeClusterId } from "../../../lib/archive/cluster-id.ts";
+import { formatBackupFileName } from "../../../lib/archive/names.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 import { PARTIAL_BACKUP_UPLOAD_PATH } from "../../restore/datastore/staged.ts";
 import { readClusterDataTimestamps } from "../../../state/restored.ts";
 import { beginOperation } from "../../../state/runner.ts";
+import { recordBackupSuccess } from "../../backup/records.ts";
 import { recoverInterruptedRestore } from "../../restore/in-service.ts";
 import { fenceFilePath } from "../../restore/fence.ts";
 import { operatorCaller } from "../../../test/support/fake-api.ts";
@@ -231,6 +234,18 @@ describe("a node in service", () => {
     makePathUnreadable(host, "/var/lib/k0s/pki/ca.crt");
     const backup = await createDecryptedBackup({ cluster: { name: "shop", id: "0" } });
     expect((await uploadAndRestoreBackup(api, backup)).json["error"]).toContain("cannot tell whether");
+  });
+
+  test("recognizes its cluster by its last scheduled backup if the node has lost its CA", async () => {
+    const { api, host, state, ended } = await createMachine(SINGLE);
+    host.drop("/var/lib/k0s/pki/ca.crt");
+    const at = "2026-01-01T00:00:00.000Z";
+    const name = formatBackupFileName("n1", computeClusterId(SAMPLE_CLUSTER_CA), at);
+    recordBackupSuccess(state, { name, at, sizeBytes: 1 });
+    const otherSite = await createDecryptedBackup({ cluster: { name: "shop", id: "0".repeat(64) } });
+    expect((await uploadAndRestoreBackup(api, otherSite)).json["reason"]).toBe("other-cluster");
+    await uploadAndRestoreBackup(api, await createDecryptedBackup());
+    expect(await ended()).toMatchObject({ kind: "restore", phase: "succeeded" });
   });
 
   test("refuses a document, a wrong hash or offset, a non-admin, a lack of space and a concurrent operation", async () => {
