@@ -48,7 +48,10 @@ export function buildNetworkTabSections(node: NodeAnswer, all: readonly CachedNo
   ]);
   const vipFacts = selectStatusRows(node, (label) => label === "virtual IP");
   const holder = namesWhere(
-    ({ ha, cluster }) => ha?.holder === true && ha.vip === node.ha?.vip && cluster === node.cluster,
+    ({ ha, cluster, clusterID }) =>
+      ha?.holder === true &&
+      ha.vip === node.ha?.vip &&
+      (clusterID && node.clusterID ? clusterID === node.clusterID : cluster === node.cluster),
   );
   const holderFacts = holder === "" ? [] : [["holder", [uiStyledLine(holder, "strong")]] as const];
   return [
