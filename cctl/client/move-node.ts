@@ -150,7 +150,9 @@ function createMemberUpdate({ plan: { move }, controllers }: NodeMove): {
   const { etcdMember: node, from, to = "", otherControllers: [other] = [] } = move ?? {};
   let listedAt: "old" | "new" = "old";
   const isUnaided = other !== undefined && controllers.length === 0;
-  let problem = isUnaided ? `no other controller is in the local node list; add one with: cctl trust ${other}` : "";
+  let problem = isUnaided
+    ? `the local node list has no other controller of this cluster that responds; add one with: cctl trust ${other}`
+    : "";
   let attempts = 0;
   return {
     async follow(foundAt) {

@@ -9,6 +9,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import type { NodeClient } from "./client.ts";
+import { readClusterId } from "./same-cluster.ts";
 
 export interface BackupListing extends BackupsAnswer {
   /** The ID of the node's cluster, if the node reports one. */
@@ -41,8 +42,7 @@ export async function readBackupListing(
   nowMs: number,
 ): Promise<BackupListing> {
   const hasOwn = answer.backups.some(({ sender }) => sender === undefined);
-  const status = hasOwn ? await client.get("/v1/node", { isQuiet: true }) : undefined;
-  return { ...answer, nowMs, clusterId: status?.ok === true ? status.value.json.clusterID : undefined };
+  return { ...answer, nowMs, clusterId: hasOwn ? await readClusterId(client) : undefined };
 }
 
 /** Returns warnings about the backups that `selectNewestBackup` passes over. */

@@ -9,6 +9,7 @@ import { type DocumentFile, readValidatedDocument } from "../cli/document-file.t
 import { refuseIfChangePending } from "../client/confirm.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
+import { requireRecordedTogether } from "../client/same-cluster.ts";
 import { executePhases, withChangeRecord } from "../engine/execute.ts";
 import { type LiveNode, formatLabels } from "../engine/model.ts";
 import { isLeaderHostname, orderLeaderLast } from "../engine/order.ts";
@@ -99,7 +100,8 @@ async function dryRunOnControllers(
     found.push({ label: client.label, client, status: response.value.json });
   }
   const roles = checkControllersOfOneCluster(found, cluster);
-  if (!roles.ok) return roles;
+  const together = roles.ok ? await requireRecordedTogether(context, found) : roles;
+  if (!together.ok) return together;
 
   const nodes: PlannedController[] = [];
   const refusals: { readonly label: string; readonly error: AppError }[] = [];

@@ -19,6 +19,7 @@ import { describeMachineRemoval } from "../../k0s/cluster/members.ts";
 import { readUserText } from "../store/user-text.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readSecretFlagsAndCharts, secretFlagSpec, type SecretsByName } from "../client/secrets.ts";
+import { requireRecordedTogether } from "../client/same-cluster.ts";
 import { checkControllersOfOneCluster } from "./controllers.ts";
 import { type NewNodePlan, type ReplacePhase, executeReplacement } from "./replace-phases.ts";
 import { formatFirstBootPlan } from "../output/first-boot.ts";
@@ -109,7 +110,8 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   const members = await loadRolloutNodes(context, addresses);
   if (!members.ok) return members;
   const roles = checkControllersOfOneCluster(members.value, document.value.cluster);
-  if (!roles.ok) return roles;
+  const together = roles.ok ? await requireRecordedTogether(context, members.value) : roles;
+  if (!together.ok) return together;
   const [via] = members.value;
   if (via === undefined) throw new Error("no controller was loaded for --via");
   const client = await createNodeClient(context, next);

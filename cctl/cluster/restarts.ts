@@ -2,6 +2,7 @@
  * Supports rollouts that restart k0s on the controllers, so that etcd keeps quorum and a controller always serves the
  * virtual IP.
  */
+import { requireRecordedTogether } from "../client/same-cluster.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
@@ -26,7 +27,8 @@ export async function loadClusterControllers(
   if (!members.ok) return members;
   const isSingle = members.value.length === 1 && members.value[0]?.status.role === "single";
   const roles = isSingle ? ok(undefined) : checkControllersOfOneCluster(members.value, undefined);
-  if (!roles.ok) return roles;
+  const together = roles.ok ? await requireRecordedTogether(context, members.value) : roles;
+  if (!together.ok) return together;
   const found = [];
   for (const member of members.value) {
     const plan = await dryRunRolloutStep({ member, body: { document: member.text } });

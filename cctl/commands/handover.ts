@@ -12,6 +12,7 @@ import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
 import { checkSameClusterId } from "../client/identity.ts";
+import { requireRecordedTogether } from "../client/same-cluster.ts";
 import { forEachNode } from "../engine/for-each-node.ts";
 import type { LiveNode } from "../engine/model.ts";
 import { orderForRestart } from "../engine/order.ts";
@@ -84,7 +85,8 @@ async function planAll(
   // A single node with its own datastore has no other controllers to check.
   if (nodes.length === 1 && nodes[0]?.controlPlane === undefined) return ok(nodes);
   const sameCluster = checkSameClusterId(nodes.map(({ label, status }) => ({ label, node: status })));
-  const members = sameCluster.ok ? checkAllControllersListed(nodes) : sameCluster;
+  const together = sameCluster.ok ? await requireRecordedTogether(context, nodes) : sameCluster;
+  const members = together.ok ? checkAllControllersListed(nodes) : together;
   return members.ok ? ok(nodes) : members;
 }
 

@@ -15,6 +15,8 @@ import { refuseIfChangePending } from "../client/confirm.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { DEFAULT_MOVE_TIME_LIMIT, addressAfterMove, moveNode, planNodeMove } from "../client/move-node.ts";
+import { mapConcurrently } from "../client/many-nodes.ts";
+import { readClusterId } from "../client/same-cluster.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 
@@ -79,7 +81,7 @@ async function move(
   const agreed = await requireUserConfirmation(context, `Move ${client.value.label} to ${plan.move?.to}`);
   if (!agreed.ok) return agreed;
   // Their refusals are expected while the node starts, and must stay out of JSON output.
-  const controllers = await findOtherControllers({ ...context, output: "text" }, plan);
+  const controllers = await findOtherControllers({ ...context, output: "text" }, client.value, plan);
   const moved = await moveNode(context, { target: target.value, place, body, plan, controllers });
   if (!moved.ok) return moved;
   const reached = `${moved.value.name ?? "the node"} is reachable at ${formatNodeAddress(place)}`;
@@ -103,13 +105,25 @@ async function loadDocumentText(
   return read.ok ? ok(read.value.text) : read;
 }
 
-/** Creates clients for those of the node's fellow controllers that the store knows by their cluster address. */
-async function findOtherControllers(context: CctlContext, { move }: ApplyAnswer): Promise<readonly NodeClient[]> {
+/**
+ * Creates clients for those of the node's fellow controllers that the store knows by their cluster address. Another site
+ * may use the same addresses and member names, so each must report the node's cluster ID.
+ */
+async function findOtherControllers(
+  context: CctlContext,
+  node: NodeClient,
+  { move }: ApplyAnswer,
+): Promise<readonly NodeClient[]> {
   const known = await context.store.nodes();
   const pins = (known.ok ? known.value : []).filter(({ address }) => {
     const parsed = parseNodeAddress(address, API_PORT);
     return parsed.ok && move?.otherControllers?.includes(parsed.value.host) === true;
   });
-  const clients = await Promise.all(pins.map(({ address }) => createNodeClient(context, address)));
-  return clients.flatMap((client) => (client.ok ? client.value : []));
+  const clusterId = pins.length === 0 ? undefined : await readClusterId(node);
+  if (clusterId === undefined) return [];
+  const clients = await mapConcurrently(pins, async ({ address }) => {
+    const client = await createNodeClient(context, address);
+    return client.ok && (await readClusterId(client.value)) === clusterId ? [client.value] : [];
+  });
+  return clients.flat();
 }

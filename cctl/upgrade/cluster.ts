@@ -7,6 +7,8 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 import type { NodeClient } from "../client/client.ts";
 import { createProgressLine } from "../client/follow.ts";
 import { checkSameClusterId } from "../client/identity.ts";
+import { requireRecordedTogether } from "../client/same-cluster.ts";
+import type { CctlContext } from "../cli/context.ts";
 import { type ControllerWithStatus, checkAllControllersListed } from "../cluster/controllers.ts";
 import { type RetryOptions, callAnyController } from "../engine/quorum.ts";
 import type { Run } from "../engine/run.ts";
@@ -40,6 +42,7 @@ export interface UpgradeCluster {
  * clusters, and a cluster that someone else is upgrading.
  */
 export async function loadUpgradeCluster(
+  context: CctlContext,
   options: UpgradeCommandOptions,
   { nodes, via }: { readonly nodes: readonly UpgradeNode[]; readonly via: readonly UpgradeNode[] },
 ): Promise<Result<UpgradeCluster | undefined, AppError>> {
@@ -53,7 +56,8 @@ export async function loadUpgradeCluster(
   const sameCluster = checkSameClusterId(
     [...controllers, ...members].map(({ label, status }) => ({ label, node: status })),
   );
-  if (!sameCluster.ok) return sameCluster;
+  const together = sameCluster.ok ? await requireRecordedTogether(context, [...controllers, ...members]) : sameCluster;
+  if (!together.ok) return together;
 
   const reports: ControllerWithStatus[] = [];
   let first: UpgradeClusterAnswer | undefined;

@@ -107,7 +107,7 @@ async function executeRollout(
   const waited = await waitForRunningOperations(context, options, progress);
   // After a failed trial boot, continue anyway, because a cordon and the Lease may need releasing.
   if (!waited.ok && waited.error.code !== "rolled-back") return waited;
-  const found = await loadUpgradeCluster(options, { nodes: progress.nodes, via: via.value });
+  const found = await loadUpgradeCluster(context, options, { nodes: progress.nodes, via: via.value });
   if (!found.ok) return waited.ok ? found : waited;
   const cluster = found.value;
   const run = createRun(context, cluster?.controllers ?? [], {

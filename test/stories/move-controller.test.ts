@@ -10,6 +10,7 @@ import { type StoryNode, startStoryNode } from "./story-node.ts";
 setDefaultTimeout(180_000);
 
 const [OLD, SECOND, THIRD, NEW] = ["127.0.0.21", "127.0.0.22", "127.0.0.23", "127.0.0.31"];
+const CA_PATH = "/var/lib/k0s/pki/ca.crt";
 const urlOf = (address: string): string => `https://${address}:2380`;
 let moved: StoryNode;
 let other: StoryNode;
@@ -28,6 +29,7 @@ beforeEach(async () => {
     await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name ${name}`);
     node.bootstrap(`role: controller+worker\nnode: { name: ${name} }\ncluster: { endpoint: k8s.example.net }\n`);
     node.k0s.controlPlane = controlPlaneOf(urls);
+    node.machine.put(CA_PATH, "this cluster's CA");
   }
   prepareAddressChange(other.machine, other.k0s, other.state, SECOND).etcd.silent = [OLD];
   moving = prepareAddressChange(moved.machine, moved.k0s, moved.state, OLD);
@@ -72,6 +74,13 @@ test("a move that fails without another controller names the command that adds o
   const { status, err } = await cctl("cluster move n1 --yes");
   expect([status, urls.get("n1")]).toEqual([1, urlOf(OLD)]);
   expect(err).toContain(`cctl trust ${SECOND}`);
+});
+
+test("another site's controller at a member's address is not told to update its etcd", async () => {
+  other.machine.put(CA_PATH, "another site's CA");
+  moved.k0s.poison = NEW;
+  expect((await cctl("cluster move n1 --yes")).err).toContain("no other controller of this cluster");
+  expect(other.state.events.last().map(({ kind }) => kind)).not.toContain("moved");
 });
 
 test("a node of an earlier release is told to upgrade, not to reset", async () => {

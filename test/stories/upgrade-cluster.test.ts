@@ -219,6 +219,18 @@ test("notes that a worker without a controller is not drained, and refuses a wor
   expect((await cctl("upgrade c1 w2 FILE --yes")).err).toContain("w2 is not a member of the same cluster as c1");
 });
 
+test("refuses --via another site's controller for a worker that reports no cluster ID", async () => {
+  for (const [file, name] of [
+    ["shop", "c1"],
+    ["shop@2", "w1"],
+  ] as const) {
+    const machines = { [name]: { fingerprint: nodes[name].fingerprint, wasInService: true } };
+    operator.put(`/home/ann/.corium/clusters/${file}.json`, JSON.stringify({ machines }));
+  }
+  expect((await cctl("upgrade w1 FILE --via c1 --yes")).err).toContain("is not a member of the same cluster");
+  expect(touched()).toEqual([]);
+});
+
 test("the Lease blocks other upgrades even after Ctrl-C, and rerunning the command resumes and cleans up", async () => {
   await cctl("pki issue --to /bob --name bob --role admin");
   const interrupt = new AbortController();
