@@ -2,10 +2,10 @@
  * Supports rollouts that restart k0s on the controllers, so that etcd keeps quorum and a controller always serves the
  * virtual IP.
  */
-import { requireRecordedTogether } from "../client/same-cluster.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
+import { requireRecordedTogether } from "../client/same-cluster.ts";
 import type { LiveNode } from "../engine/model.ts";
 import { TWO_CONTROLLERS_NOTE, checkAllControllersListed, checkControllersOfOneCluster } from "./controllers.ts";
 import { type ConfigRolloutHooks, type ConfigRolloutNode, loadRolloutNodes, dryRunRolloutStep } from "./rollout.ts";
