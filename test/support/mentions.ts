@@ -26,8 +26,8 @@ export function extractStringLiterals(code: string): readonly string[] {
 
 /** Extracts the code spans and blocks from a page. Outside them, "cctl" is prose rather than a command. */
 export const extractMarkdownCode = (page: string): readonly string[] => {
-  const blocks = [...page.matchAll(/^```.*\n([\s\S]*?)^```$/gm)].map(([, text]) => text ?? "");
-  const rest = page.replace(/^```.*\n[\s\S]*?^```$/gm, "");
+  const blocks = [...page.matchAll(/^ *```.*\n([\s\S]*?)^ *```$/gm)].map(([, text]) => text ?? "");
+  const rest = page.replace(/^ *```.*\n[\s\S]*?^ *```$/gm, "");
   return [...blocks, ...[...rest.matchAll(/`([^`]+)`/g)].map(([, text]) => text ?? "")];
 };
 
