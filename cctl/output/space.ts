@@ -1,4 +1,5 @@
 /** Formats the output of the commands about disk space. */
+import { LOWER_EVICTION_HINT, canLowerEvictionThreshold } from "../../api/messages/space.ts";
 import type { FilesystemSpace, FreedSpaceAnswer, SpaceConsumer, SpaceUsageAnswer } from "../../api/space.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { escapeControlChars, formatAlignedTable } from "./printable.ts";
@@ -35,6 +36,7 @@ export function formatSpaceUsage(usage: SpaceUsageAnswer, node: string, isOvervi
   );
   const nextSteps = [
     "",
+    ...(usage.filesystems.some(canLowerEvictionThreshold) ? [LOWER_EVICTION_HINT] : []),
     `remove old logs and unused images: cctl disk free ${node}`,
     `look into a directory:             cctl disk usage ${node} PATH`,
     `delete a volume's files:           cctl disk delete ${node} PATH`,

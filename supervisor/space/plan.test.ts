@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { GIB, createSpaceTestNode } from "../../test/support/space-fixture.ts";
 import { createTestStatusService, markBootstrapped } from "../../test/support/status-fixture.ts";
+import { formatSpaceUsage } from "../../cctl/output/space.ts";
 import { checkBackupStagingSpace } from "../backup/check-space.ts";
 import { findDatastoreProblem } from "../../api/messages/datastore.ts";
 import { renderFullStatusLines } from "../console/frame.ts";
@@ -42,6 +43,22 @@ test.each([
   Object.assign(disk, change);
   const problems = findSpaceProblems((await space.filesystems()) ?? [], undefined);
   expect(problems.map(({ message }) => message.split(";")[0])).toEqual(expected === undefined ? [] : [expected]);
+});
+
+test.each([
+  ["pods are evicted at the default threshold", {}, 14 * GIB, true],
+  ["pods still run", {}, 16 * GIB, false],
+  ["the threshold is already 1 %", { text: EARLY_EVICTION.text.replace("30", "1") }, 0, false],
+  ["the node runs no pods", { text: "role: controller" }, 0, false],
+])("offers a lower eviction threshold only if it can help: %s", async (_, options, availableBytes, isOffered) => {
+  const { disk, space } = createSpaceTestNode(options);
+  disk.availableBytes = availableBytes;
+  const filesystems = (await space.filesystems()) ?? [];
+  const texts = [
+    findSpaceProblems(filesystems, undefined)[0]?.message,
+    formatSpaceUsage({ filesystems, consumers: [], warnings: [] }, "n1", true),
+  ];
+  expect(texts.map((text) => text?.includes("set node.kubelet.eviction.disk to 1%"))).toEqual([isOffered, isOffered]);
 });
 
 test("suggests a restart against DiskPressure only once there is space", async () => {

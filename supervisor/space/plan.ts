@@ -1,4 +1,5 @@
 /** Decides when a filesystem is low on space, how large the reserve is, and what the health checks say. */
+import { LOWER_EVICTION_HINT, canLowerEvictionThreshold } from "../../api/messages/space.ts";
 import { type FilesystemSpace, PRESSURE_CHECK_NAME, SPACE_CHECK_PREFIX } from "../../api/space.ts";
 import type { K0sStanding } from "../../k0s/status.ts";
 import type { FilesystemStat } from "../../lib/core/ports.ts";
@@ -67,6 +68,7 @@ export function describeShortage(space: FilesystemSpace): string {
   parts.push("see what uses it with `cctl disk usage NODE`");
   if (state === "full" && !isInodes && (reserve?.heldBytes ?? 0) > 0)
     parts.push("if Kubernetes refuses writes, run `cctl disk release-reserve NODE`");
+  if (canLowerEvictionThreshold(space)) parts.push(LOWER_EVICTION_HINT);
   return parts.join("; ");
 }
 
