@@ -31,6 +31,10 @@ export interface SpaceConsumer {
   readonly inodes: number;
   /** For an emptyDir volume, the pod as `NAMESPACE/NAME`. */
   readonly pod?: string;
+  /** For a path at or in the directory of a volume claim, the claim as `NAMESPACE/NAME`. */
+  readonly claim?: string;
+  /** Says what the path holds if it is a temporary copy of a volume, which is no claim. */
+  readonly note?: string;
 }
 
 export interface SpaceUsageAnswer {

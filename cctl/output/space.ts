@@ -24,13 +24,20 @@ const formatFilesystems = (filesystems: readonly FilesystemSpace[]): string =>
 const isShort = (filesystems: readonly FilesystemSpace[]): boolean => filesystems.some(({ state }) => state !== "ok");
 
 /** The overview of a node leaves out the dozens of small system directories. */
-const isNotable = ({ sizeBytes, inodes }: SpaceConsumer): boolean => sizeBytes >= 1024 * 1024 || inodes >= 1000;
+const isNotable = ({ sizeBytes, inodes, claim }: SpaceConsumer): boolean =>
+  sizeBytes >= 1024 * 1024 || inodes >= 1000 || claim !== undefined;
+
+function formatPathWithOwner({ path, pod, claim, note }: SpaceConsumer): string {
+  if (note !== undefined) return `${path} (${note})`;
+  if (claim !== undefined) return `${path} (claim ${claim})`;
+  return pod === undefined ? path : `${path} (pod ${pod})`;
+}
 
 export function formatSpaceUsage(usage: SpaceUsageAnswer, node: string, isOverview: boolean): string {
   const shown = isOverview ? usage.consumers.filter(isNotable) : usage.consumers;
   const hidden = usage.consumers.length - shown.length;
-  const rows = shown.map(({ path, kind, sizeBytes, inodes, pod }) =>
-    [formatSize(sizeBytes), String(inodes), kind, pod === undefined ? path : `${path} (pod ${pod})`].map((cell) =>
+  const rows = shown.map((each) =>
+    [formatSize(each.sizeBytes), String(each.inodes), each.kind, formatPathWithOwner(each)].map((cell) =>
       escapeControlChars(cell),
     ),
   );

@@ -36,6 +36,13 @@ export const oldLogsArgv = ({ directory, tests }: (typeof OLD_LOGS)[number], isD
     isDryRun ? [] : "-delete",
   ].flat();
 
+/** Prints the directories below a path that are named as the provisioner names a claim's. */
+export const findClaimsArgv = (path: string): readonly string[] =>
+  [
+    ["find", path, "-xdev", "-ignore_readdir_race"],
+    ["-type", "d", "-name", "pvc-*_*_*", "-prune", "-print0"],
+  ].flat();
+
 /**
  * Deletes a file, or everything in a directory. A pod could replace a parent directory with a symbolic link after the
  * path was checked, so find walks down from the top without following links, and runs rm where it has arrived.

@@ -1,12 +1,15 @@
 /** Frees disk space on request. Nothing here writes to the disk that it frees, and an interrupted run can be repeated. */
 import type { FreedSpaceAnswer } from "../../api/space.ts";
+import type { Document } from "../../config/document.ts";
 import { listUnusedImages, removeImage } from "../../k0s/pods/images.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { GrpcClient, Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { OLD_LOGS, deleteDataArgv, oldLogsArgv } from "./argv.ts";
+import { checkDataDirectoriesSurvive, checkHoldsNoClaims } from "./delete-guard.ts";
 import type { SpaceSnapshot } from "./filesystems.ts";
-import { RESERVE_PATH, classifyPath, isBelow } from "./model.ts";
+import { readDataLayout } from "./layout.ts";
+import { RESERVE_PATH, classifyPath, isBelow, isInEmptyDir } from "./model.ts";
 import { parseAmountsByPath } from "./parse.ts";
 import { WALK_TIMEOUT_MS, checkDataPath, describeToolFailure, measurePaths } from "./usage.ts";
 
@@ -67,6 +70,8 @@ export async function releaseReserve({ files }: Host, isDryRun: boolean): Promis
 export interface DeleteDataRequest {
   readonly path: string;
   readonly isDryRun: boolean;
+  /** Undefined if the node has no document or cannot parse it. */
+  readonly document: Document | undefined;
   /** Says which operation is running, if any. It may be using backups and uploads. */
   readonly busyMessage: string | undefined;
 }
@@ -75,17 +80,33 @@ export interface DeleteDataRequest {
 export async function deleteData(
   host: Host,
   space: SpaceSnapshot,
-  { path: given, isDryRun, busyMessage }: DeleteDataRequest,
+  { path: given, isDryRun, document, busyMessage }: DeleteDataRequest,
 ): Promise<Result<Removal, AppError>> {
   const checked = await checkDataPath(host, space, given);
   if (!checked.ok) return checked;
   const path = checked.value;
-  const kind = classifyPath(path);
+  const layout = await readDataLayout(host, document);
+  if (!layout.ok) return layout;
+  const { kind, claim, note } = classifyPath(path, layout.value);
+  if (note !== undefined) {
+    return fail("in-use", `${path} holds ${note} of a volume; nothing was deleted`, {
+      hint: "the node removes it when that backup or restore ends; if a restore was interrupted, run it again",
+    });
+  }
   if (kind !== "volume" && kind !== "backups" && kind !== "uploads") {
     return fail("in-use", `${path} holds files of the system or of k0s; nothing was deleted`, {
       hint: "only volumes, backups and uploads can be deleted; `cctl disk free NODE` removes old logs and unused images",
     });
   }
+  if (document === undefined && kind !== "uploads") {
+    const message =
+      "the node has no readable document that says where its volumes and backups are; nothing was deleted";
+    return fail("unconfigured", message, {
+      hint: "`cctl status NODE` shows why; `cctl disk free NODE` removes old logs without a document",
+    });
+  }
+  const survives = checkDataDirectoriesSurvive(path, layout.value);
+  if (!survives.ok) return survives;
   if (kind !== "volume" && busyMessage !== undefined) return fail("busy", busyMessage);
   const inner = [...space.mounts.keys()].find((point) => isBelow(point, path));
   if (inner !== undefined)
@@ -95,10 +116,14 @@ export async function deleteData(
   const stat = await host.files.stat(path, { noFollow: true });
   if (!stat.ok) return stat;
   if (stat.value === null) return fail("missing", `${path} does not exist`);
-  const measured = await measurePaths(host, space, [path], 0);
-  if (!measured.ok) return measured;
   const isDirectory = stat.value.kind === "directory";
-  const name = isDirectory ? `everything in ${path}` : path;
+  const mayHoldClaims = isDirectory && kind === "volume" && claim === undefined && !isInEmptyDir(path);
+  const searched = mayHoldClaims ? await checkHoldsNoClaims(host, path) : ok(undefined);
+  if (!searched.ok) return searched;
+  const measured = await measurePaths(host, { ...space, layout: layout.value }, [path], 0);
+  if (!measured.ok) return measured;
+  const owner = claim === undefined ? "" : `, which belongs to volume claim ${claim}`;
+  const name = `${isDirectory ? "everything in " : ""}${path}${owner}`;
   if (!isDryRun) {
     const result = await host.exec({ argv: deleteDataArgv(path, isDirectory), timeoutMs: WALK_TIMEOUT_MS });
     if (result.exitCode !== 0) {

@@ -1,6 +1,9 @@
 /** Says whose data is where on a node, and therefore what an operator may delete. */
+import { basename, dirname } from "node:path";
 import type { SpaceConsumer } from "../../api/space.ts";
 import { INCOMING_IMAGES_DIRECTORY, K0S_DATA_DIR, K0S_IMAGES_DIR } from "../../k0s/paths.ts";
+import { formatClaimName, parseVolumeDirectory } from "../../k0s/volumes/model.ts";
+import { parseBackupFileName } from "../../lib/archive/names.ts";
 import {
   findInnermost,
   isAtOrBelow,
@@ -19,6 +22,20 @@ export const JOURNAL_DIRECTORY = "/var/log/journal";
 export const BOUND_DIRECTORIES = ["/srv", "/opt", "/mnt"];
 /** /etc is in memory. So is /root, but kubectl's cache may fill that without harm. */
 export const MEMORY_MOUNT_POINTS = ["/etc"];
+
+/** A directory in which the document keeps volumes or backups. */
+export interface DataDirectory {
+  readonly use: "volumes" | "repositories" | "own-backups" | "received-backups";
+  readonly path: string;
+}
+
+export type DataLayout = readonly DataDirectory[];
+
+/** Backups and restores keep copies in these, beside the volumes and named directories. One may be the only copy. */
+const NOTE_BY_STAGING_NAME: ReadonlyMap<string, string> = new Map([
+  [".corium-stage", "a backup's temporary copy"],
+  [".corium-restore", "a restore's temporary copy"],
+]);
 
 type Kind = SpaceConsumer["kind"];
 
@@ -39,14 +56,40 @@ const KIND_BY_DIRECTORY: ReadonlyMap<string, Kind> = new Map([
 
 const EMPTY_DIR_VOLUME = /^\/var\/lib\/(?:k0s\/)?kubelet\/pods\/[^/]+\/volumes\/kubernetes\.io~empty-dir\/[^/]/;
 
+export const isInEmptyDir = (path: string): boolean => EMPTY_DIR_VOLUME.test(path);
+
 export const isBelow = (path: string, directory: string): boolean => path !== directory && isAtOrBelow(path, directory);
 
 /** Checks whether a directory holds data of several kinds, as /var/lib does. */
 export const isMixedDirectory = (path: string): boolean =>
   [...KIND_BY_DIRECTORY.keys()].some((each) => isBelow(each, path));
 
-export function classifyPath(path: string): Kind {
-  if (EMPTY_DIR_VOLUME.test(path)) return "volume";
+function classifyFixedPath(path: string): Kind {
+  if (isInEmptyDir(path)) return "volume";
   if (isMixedDirectory(path)) return "system";
   return KIND_BY_DIRECTORY.get(findInnermost(path, KIND_BY_DIRECTORY.keys()) ?? "") ?? "volume";
+}
+
+/** A backup destination may share its directory with other data, so only the names that backups use count. */
+function isBackupPath(path: string, { use, path: directory }: DataDirectory): boolean {
+  if (use === "volumes") return false;
+  if (use === "repositories") return isAtOrBelow(path, directory) || path === dirname(directory);
+  if (path === directory) return true;
+  if (use === "received-backups") return path.startsWith(`${directory}/from-`);
+  return dirname(path) === directory && parseBackupFileName(basename(path)) !== undefined;
+}
+
+/** Determines whose data a path holds. */
+export function classifyPath(path: string, layout: DataLayout): Pick<SpaceConsumer, "kind" | "claim" | "note"> {
+  if (!isMixedDirectory(path) && layout.some((directory) => isBackupPath(path, directory))) return { kind: "backups" };
+  const kind = classifyFixedPath(path);
+  if (kind !== "volume" || isInEmptyDir(path)) return { kind };
+  // The outermost name decides, because a pod can create any name in its volume.
+  for (const name of path.split("/")) {
+    const note = NOTE_BY_STAGING_NAME.get(name);
+    if (note !== undefined) return { kind: "system", note };
+    const volume = parseVolumeDirectory(name);
+    if (volume !== undefined) return { kind, claim: formatClaimName(volume) };
+  }
+  return { kind };
 }

@@ -14,6 +14,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { recordWatcherEvents } from "../node/watch-loop.ts";
 import { readSpace } from "./filesystems.ts";
 import { type Removal, deleteData, releaseReserve, removeLogsAndImages } from "./free.ts";
+import { listDataDirectories, readDataLayout } from "./layout.ts";
 import { measureDirectory, measureNode } from "./usage.ts";
 
 export interface SpaceDependencies {
@@ -61,9 +62,10 @@ export function createSpaceService({ host, state, document, containerd, onFreed 
     async usage(path) {
       const space = await read();
       if (!space.ok) return space;
-      const measured = await (path === undefined
-        ? measureNode(host, space.value)
-        : measureDirectory(host, space.value, path));
+      // A dead disk must not keep the others from being measured.
+      const layout = await readDataLayout(host, document());
+      const known = { ...space.value, layout: layout.ok ? layout.value : listDataDirectories(document()) };
+      const measured = await (path === undefined ? measureNode(host, known) : measureDirectory(host, known, path));
       return measured.ok ? ok({ filesystems: space.value.filesystems, ...measured.value }) : measured;
     },
     async free(isDryRun) {
@@ -76,7 +78,8 @@ export function createSpaceService({ host, state, document, containerd, onFreed 
       if (!space.ok) return space;
       const running = state.operations.running();
       const busyMessage = running && formatOperationBusyMessage(running);
-      return report(await deleteData(host, space.value, { path, isDryRun, busyMessage }), isDryRun);
+      const request = { path, isDryRun, document: document(), busyMessage };
+      return report(await deleteData(host, space.value, request), isDryRun);
     },
   };
 }

@@ -8,6 +8,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { duArgv } from "./argv.ts";
 import type { SpaceSnapshot } from "./filesystems.ts";
 import {
+  type DataLayout,
   BOUND_DIRECTORIES,
   MEMORY_MOUNT_POINTS,
   POD_LOG_DIRECTORY,
@@ -23,6 +24,10 @@ export const WALK_TIMEOUT_MS = 600_000;
 const PROVISIONER_DIRECTORIES = ["/opt/local-path-provisioner", "/var/openebs", "/var/openebs/local"];
 /** The list has this many of the largest entries, and as many of those with the most inodes. */
 const MAX_LISTED = 200;
+
+export interface SpaceWithLayout extends SpaceSnapshot {
+  readonly layout: DataLayout;
+}
 
 export const describeToolFailure = ({ argv, timedOut, stderr, failure, exitCode }: ExecResult): string =>
   timedOut ? `${argv[0]} timed out` : stderr.split("\n")[0] || `${argv[0]} failed (${failure ?? exitCode})`;
@@ -56,14 +61,18 @@ async function listChildren({ files }: Host, directory: string): Promise<readonl
   return names.ok ? names.value.map((name) => `${directory}/${name}`) : [];
 }
 
+const hasSeveralOwners = (directory: string, layout: DataLayout): boolean =>
+  layout.some(({ use, path }) => isBelow(path, directory) || (use === "volumes" && path === directory));
+
 /** Splits a directory into entries of one kind each. One that cannot be listed stays whole, so that du reports why. */
-async function splitDirectory(host: Host, space: SpaceSnapshot, directory: string): Promise<readonly string[]> {
+async function splitDirectory(host: Host, space: SpaceWithLayout, directory: string): Promise<readonly string[]> {
   const children = await listChildren(host, directory);
   if (children.length === 0) return [directory];
   const entries: (readonly string[])[] = [];
   for (const path of children) {
     if (space.mounts.has(path) || BOUND_DIRECTORIES.some((bound) => path === `/var/corium${bound}`)) continue;
-    const isSplit = isMixedDirectory(path) || PROVISIONER_DIRECTORIES.includes(path);
+    const isSplit =
+      isMixedDirectory(path) || PROVISIONER_DIRECTORIES.includes(path) || hasSeveralOwners(path, space.layout);
     entries.push(isSplit ? await splitDirectory(host, space, path) : [path]);
   }
   return entries.flat();
@@ -88,7 +97,7 @@ type Measurement = Omit<SpaceUsageAnswer, "filesystems">;
 /** du counts a file once, for the first path that holds it. */
 export async function measurePaths(
   host: Host,
-  { mounts }: SpaceSnapshot,
+  { mounts, layout }: SpaceWithLayout,
   paths: readonly string[],
   depth: 0 | 1,
 ): Promise<Result<Measurement, AppError>> {
@@ -104,7 +113,7 @@ export async function measurePaths(
   return ok({
     consumers: [...sizes].map(([path, sizeBytes]) => ({
       path,
-      kind: classifyPath(path),
+      ...classifyPath(path, layout),
       sizeBytes,
       inodes: inodes.get(path) ?? 0,
     })),
@@ -124,7 +133,7 @@ function keepLargest({ consumers, warnings }: Measurement): Measurement {
   };
 }
 
-export async function measureNode(host: Host, space: SpaceSnapshot): Promise<Result<Measurement, AppError>> {
+export async function measureNode(host: Host, space: SpaceWithLayout): Promise<Result<Measurement, AppError>> {
   const emptyDirs = await findEmptyDirs(host, space);
   const entries = await Promise.all(
     [...new Set(listDataRoots(space))].map((root) => splitDirectory(host, space, root)),
@@ -141,7 +150,7 @@ export async function measureNode(host: Host, space: SpaceSnapshot): Promise<Res
 /** Measures a directory and each entry in it. */
 export async function measureDirectory(
   host: Host,
-  space: SpaceSnapshot,
+  space: SpaceWithLayout,
   given: string,
 ): Promise<Result<Measurement, AppError>> {
   const path = await checkDataPath(host, space, given);

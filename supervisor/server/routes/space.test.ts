@@ -59,7 +59,9 @@ test("deletes nothing in a dry run, or without the mount table", async () => {
   ]);
   fake.drop("/proc/self/mountinfo");
   expect((await remove("/srv/shop")).json["reason"]).toBe("mounts");
-  expect(callsOf("find")).toEqual([]);
+  expect(callsOf("find")).toEqual([
+    "exec find /srv/shop -xdev -ignore_readdir_race -type d -name pvc-*_*_* -prune -print0",
+  ]);
 });
 
 test("a running operation protects its uploads, and does not keep a volume from being emptied", async () => {

@@ -12,7 +12,7 @@ const DRY_RUN: QueryParameter = { name: "dryRun", type: "boolean", description: 
 
 function toProblemResponse(error: AppError): ErrorResponse {
   const isInvalid = hasErrorCode(error, "argument", "outside", "missing", "ENOTDIR", "ENAMETOOLONG", "ELOOP");
-  const status = isInvalid ? 400 : hasErrorCode(error, "busy", "in-use", "mounted") ? 409 : 500;
+  const status = isInvalid ? 400 : hasErrorCode(error, "busy", "in-use", "mounted", "unconfigured") ? 409 : 500;
   return problem(status, formatErrorForResponse(error), { reason: error.code });
 }
 
@@ -60,7 +60,7 @@ export const SPACE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/space/delete",
     role: "admin",
-    summary: "Delete a file or empty a directory of a volume, of backups or of uploads",
+    summary: "Delete a file or empty a directory of one volume, or delete a backup file or an upload",
     query: [DRY_RUN],
     schema: z.strictObject({ path: z.string().max(4096).meta({ description: "the absolute path on the node" }) }),
     limitBytes: MAX_SMALL_BODY_BYTES,
