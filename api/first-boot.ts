@@ -75,6 +75,8 @@ export interface FirstBootPlan {
   readonly disks: readonly FirstBootDisk[];
   /** The confirmation binds this choice. Absent if the node has no such interface yet, or is of an older release. */
   readonly network?: FirstBootNetwork;
+  /** Says on which disk `volumes.path` and each backup path will be. Absent if there are none, and on older nodes. */
+  readonly dataLocations?: readonly string[];
   /** The errors for which the installation or the first boot would refuse the document. */
   readonly problems: readonly Finding[];
   /** Findings about this machine that would not stop it. */

@@ -5,6 +5,7 @@ import type { Addon, Document } from "../config/document.ts";
 import { getKernelModuleName, listDocumentKernelArgs, listRemovedKernelArgNames } from "../config/kernel-args.ts";
 import { getAutoUpgradeAction } from "../config/auto-upgrade-action.ts";
 import { usableAgeRecipients } from "../config/age-key.ts";
+import { describeChangedDataLocations } from "../config/data-locations.ts";
 import type { DocumentDiff } from "../diff/classify.ts";
 import { isSameJson } from "../lib/core/canonical-json.ts";
 import { isSameFieldValue } from "../diff/fields.ts";
@@ -193,6 +194,7 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
   lines.push(...describeBackups(running, proposal), ...describeBackupStore(running, proposal));
   lines.push(...describeRegistries(running, proposal, diff));
   lines.push(...describeImages(running, proposal), ...describeVolumesChange(running, proposal));
+  lines.push(...describeChangedDataLocations(running, proposal));
   lines.push(...describeHost(running, proposal), ...describeFirewall(running, proposal));
   for (const override of diff.overrides) {
     lines.push(

@@ -27,7 +27,7 @@ function createNode(fields: object) {
 }
 
 test("turns volumes on without a restart, and says on which disk they are", async () => {
-  const consequences = expect.arrayContaining(["volumes are stored in /var/lib/volumes, on the data partition"]);
+  const consequences = expect.arrayContaining(["volumes.path /var/lib/volumes is on the system disk"]);
   expect(await createNode({}).plan({})).toMatchObject({ answer: { ...PLANNED.answer, consequences } });
 });
 

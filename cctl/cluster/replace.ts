@@ -64,8 +64,8 @@ async function replaceNode(context: CctlContext, args: ParsedArguments): Promise
     ...(hasPeers ? ["update the unicast peers on all controllers (a separate plan follows)"] : []),
   ];
   const isDryRun = args.flags.has("dry-run");
-  const disks =
-    firstBoot === undefined || firstBoot.disks.length === 0 ? [] : formatFirstBootPlan(firstBoot, context.paint);
+  const usesDisks = firstBoot !== undefined && (firstBoot.disks.length > 0 || firstBoot.dataLocations !== undefined);
+  const disks = usesDisks ? formatFirstBootPlan(firstBoot, context.paint) : [];
   const text = `plan\n${[...steps.map((step) => escapeControlChars(step)), ...disks].map((line) => `  ${line}\n`).join("")}`;
   if (context.output === "text") context.io.out(text);
   else if (!isDryRun && !context.hasYesFlag) context.io.err(text);

@@ -20,6 +20,7 @@ export function formatFirstBootPlan(plan: FirstBootPlan, paint: Colorizer): read
     ...(disks.length === 0 && problems.length === 0 && !plan.isLive ? ["writes no data disk"] : []),
     ...(disks.length === 0 ? [] : [plan.willInstall ? "installs Corium and reboots; disks:" : "disks:"]),
     ...disks.map((disk) => `  ${formatDisk(disk, paint)}`),
+    ...(plan.dataLocations ?? []).map((line) => escapeControlChars(line)),
     ...(plan.network === undefined ? [] : [formatNetwork(plan.network)]),
     ...(problems.length === 0 ? [] : [paint(refusal, "red")]),
     ...formatFindings(problems).map((line) => `  ${line}`),

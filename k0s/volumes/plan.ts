@@ -3,22 +3,16 @@ import type { Document } from "../../config/document.ts";
 import { type AppError, flattenError } from "../../lib/core/app-error.ts";
 import { isSameJson } from "../../lib/core/canonical-json.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { type LocalVolume, VOLUMES_STORAGE_CLASS, formatClaimName, listVolumesMountPoints } from "./model.ts";
+import { type LocalVolume, VOLUMES_STORAGE_CLASS, formatClaimName } from "./model.ts";
 
 export function describeVolumesChange({ volumes: old }: Document, proposal: Document): readonly string[] {
   const { volumes: next, role } = proposal;
-  if (isSameJson(old, next)) return [];
-  if (next === undefined)
-    return role === "worker" ? [] : [`k0s deletes the StorageClass ${VOLUMES_STORAGE_CLASS} and its provisioner`];
-  const inCluster =
+  if (role === "worker" || isSameJson(old, next)) return [];
+  if (next === undefined) return [`k0s deletes the StorageClass ${VOLUMES_STORAGE_CLASS} and its provisioner`];
+  return [
     old === undefined
       ? `${VOLUMES_STORAGE_CLASS} becomes the default StorageClass; every node needs the same volumes.path`
-      : "the volume provisioner restarts; pods keep running";
-  const point = listVolumesMountPoints(proposal).at(-1);
-  const disk = point === undefined ? "the data partition" : `the storage at ${point}`;
-  return [
-    ...(role === "worker" ? [] : [inCluster]),
-    ...(role === "controller" || old?.path === next.path ? [] : [`volumes are stored in ${next.path}, on ${disk}`]),
+      : "the volume provisioner restarts; pods keep running",
   ];
 }
 

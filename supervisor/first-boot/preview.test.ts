@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { ApplyAnswer, EnrollAnswer, FirstBootPlan } from "../../api/wire.ts";
+import { formatFirstBootPlan } from "../../cctl/output/first-boot.ts";
 import { parseDocument } from "../../config/load.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Disk } from "../../lib/core/disk.ts";
@@ -70,6 +71,15 @@ async function machineWith(mode: "live" | "disk", disks: readonly Disk[] | "unre
 const disksOf = ({ disks }: FirstBootPlan) => disks.map(({ serial, use, effect }) => `${serial}: ${use}: ${effect}`);
 const problemsOf = ({ problems }: FirstBootPlan) => problems.map(({ code, path }) => `${code} ${path}`);
 const INSTALL_ON_A = "role: single\ninstall: {disk: {serial: A}}\n";
+
+test("a dry run shows that a mistyped volumes.path is on the system disk", async () => {
+  const { plan } = await machineWith("live", [disk("A"), disk("B")]);
+  const planned = await plan(`${INSTALL_ON_A}disks: [{name: data, device: {serial: B}, mountPoint: /srv/data}]
+volumes: {path: /srv/date/volumes}`);
+  expect(formatFirstBootPlan(planned, (text) => text)).toContain(
+    "volumes.path /srv/date/volumes is on the system disk, not on /srv/data",
+  );
+});
 
 describe("a dry run with install.encrypt", () => {
   const document = "role: single\ninstall: {disk: {serial: A}, encrypt: tpm2}\n";

@@ -3,6 +3,7 @@
  * of the first boot, and changes nothing.
  */
 import type { FirstBootPlan } from "../../api/wire.ts";
+import { describeDataLocations } from "../../config/data-locations.ts";
 import type { Document } from "../../config/document.ts";
 import { secretNameFromPath } from "../../config/secret-files.ts";
 import { checkResolvedSecret, listSecretFields, type SecretField } from "../../config/secrets.ts";
@@ -44,7 +45,10 @@ export type FirstBootPlanner = (
   options?: PreviewOptions,
 ) => Promise<Omit<FirstBootPlan, "disks"> & Pick<Preview, "disks">>;
 
-interface Preview extends Pick<FirstBootPlan, "availableDisks" | "hiddenDisks" | "installHint" | "network"> {
+interface Preview extends Pick<
+  FirstBootPlan,
+  "availableDisks" | "hiddenDisks" | "installHint" | "network" | "dataLocations"
+> {
   readonly disks: readonly PlannedDisk[];
   readonly findings: readonly Finding[];
 }
@@ -144,10 +148,12 @@ async function previewBootstrap(
   const { plan, isEndpointUnresolved, network } = planned.value;
   const link = describeNodeLink(document, network);
   const findings = isEndpointUnresolved ? plan.findings.map(allowForLateDns) : plan.findings;
+  const dataLocations = describeDataLocations(document);
   const invalidSecrets = fields.flatMap((field) => lintGivenSecret(services, document, field, given));
   return ok({
     disks: listDataDisks(document, plan),
     ...(link && { network: link }),
+    ...(dataLocations.length > 0 && { dataLocations }),
     findings: [...findings.map((finding) => allowForUnknownLease(document, network, finding)), ...invalidSecrets],
   });
 }
