@@ -38,6 +38,8 @@ export interface NodePod {
   readonly acceptedAtMs?: number;
   /** The time since which the pod's `Ready` condition has not been true. Absent while the pod is ready. */
   readonly notReadySinceMs?: number;
+  /** The volume claims that the pod uses, as `NAMESPACE/NAME`. */
+  readonly claims: readonly string[];
   readonly initContainers: readonly PodContainerStatus[];
   readonly containers: readonly PodContainerStatus[];
 }
@@ -60,6 +62,8 @@ const containerStatus = z.object({
   lastState: containerState,
 });
 
+const podVolume = z.object({ persistentVolumeClaim: z.object({ claimName: z.string() }).optional() });
+
 const podObject = z.object({
   metadata: z.object({
     name: z.string(),
@@ -71,7 +75,7 @@ const podObject = z.object({
       .array(z.object({ kind: z.string(), name: z.string(), controller: z.boolean().optional() }))
       .default([]),
   }),
-  spec: z.object({ restartPolicy: z.string().optional() }).optional(),
+  spec: z.object({ restartPolicy: z.string().optional(), volumes: z.array(podVolume).optional() }).optional(),
   status: z
     .object({
       phase: z.string().optional(),
@@ -119,6 +123,9 @@ function toPod({ metadata, spec, status }: z.infer<typeof podObject>): NodePod {
     ...(status.startTime && { acceptedAtMs: Date.parse(status.startTime) }),
     ...(ready?.status !== "True" &&
       ready?.lastTransitionTime && { notReadySinceMs: Date.parse(ready.lastTransitionTime) }),
+    claims: (spec?.volumes ?? []).flatMap(({ persistentVolumeClaim: claim }) =>
+      claim ? `${namespace}/${claim.claimName}` : [],
+    ),
     initContainers: status.initContainerStatuses.map(toContainer),
     containers: status.containerStatuses.map(toContainer),
   };

@@ -29,6 +29,8 @@ export interface PodSummary extends ObjectSummary {
   /** The start time of the pod's newest container. */
   readonly startedAtMs: number;
   readonly reason: string;
+  /** The volume claims that the pod uses, as `NAMESPACE/NAME`. */
+  readonly claims: readonly string[];
 }
 
 /** The summary of a ReplicaSet, StatefulSet or DaemonSet. */
@@ -56,6 +58,8 @@ export interface WorkloadCheckCriteria {
    * one of their pods is ready.
    */
   readonly ignored: readonly string[];
+  /** The `id` of each pod that cannot run, because its volume was on a lost machine. */
+  readonly stranded?: ReadonlySet<string>;
   /** A Node that must exist. On a new machine its containers must also have started after `sinceMs`. */
   readonly ownNode?: { readonly name: string; readonly isNewMachine: boolean } | undefined;
 }
@@ -131,6 +135,10 @@ export function summarizePod(pod: unknown): PodSummary {
     isReady: textAt(conditionOf(pod, "Ready"), "status") === "True",
     startedAtMs: Math.max(0, ...containers.map((each) => timeAt(each, "state", "running", "startedAt"))),
     reason: textAt(conditionOf(pod, "PodScheduled"), "reason") ?? waiting[0] ?? "not ready",
+    claims: listAt(pod, "spec", "volumes").flatMap((volume) => {
+      const claim = textAt(volume, "persistentVolumeClaim", "claimName");
+      return claim === undefined ? [] : `${textAt(pod, "metadata", "namespace")}/${claim}`;
+    }),
   };
 }
 
@@ -175,7 +183,7 @@ export function findMissingWorkloads(
   { nodes, leases, pods, sets }: ClusterWorkloadState,
   expected: WorkloadCheckCriteria,
 ): readonly MissingWorkload[] {
-  const { sinceMs, untilMs, ownNode } = expected;
+  const { sinceMs, untilMs, ownNode, stranded = new Set() } = expected;
   const ignored = new Set(expected.ignored);
   const isCounted = ({ createdAtMs }: ObjectSummary): boolean => createdAtMs <= untilMs;
   const reporting = new Set(
@@ -202,11 +210,13 @@ export function findMissingWorkloads(
   const workloads = groupByWorkload(sets.filter(isCounted));
   const missingSets = workloads.flatMap(({ id, setIds, replicas }): readonly MissingWorkload[] => {
     const isDaemonSet = id.startsWith("DaemonSet ");
-    const reasons = setIds
-      .flatMap((setId) => podsByOwner.get(setId) ?? [])
+    const members = setIds.flatMap((setId) => podsByOwner.get(setId) ?? []);
+    const reasons = members
+      .filter((pod) => !stranded.has(pod.id))
       .map((pod) => (isDaemonSet && ignored.has(`Node ${pod.node}`) ? undefined : whyDown(pod)));
     const ready = reasons.filter((reason) => reason === undefined).length;
-    if (ready >= replicas) return [];
+    // A StatefulSet creates no further pod while an earlier one is pending, so only the existing pods can be waited for.
+    if (ready >= replicas || (reasons.length < members.length && ready === reasons.length)) return [];
     const why = reasons.find((reason) => reason !== undefined);
     const reason = `${ready} of ${replicas} pods ready${why === undefined ? "" : ` (${why})`}`;
     return [{ id, reason, isPartial: ready > 0 }];
@@ -214,7 +224,7 @@ export function findMissingWorkloads(
 
   const setIds = new Set(sets.map(({ id }) => id));
   const missingPods = expectedPods
-    .filter((pod) => isCounted(pod) && !setIds.has(pod.owner ?? ""))
+    .filter((pod) => isCounted(pod) && !setIds.has(pod.owner ?? "") && !stranded.has(pod.id))
     .flatMap((pod) => {
       const reason = whyDown(pod);
       return reason === undefined ? [] : [{ id: pod.id, reason }];

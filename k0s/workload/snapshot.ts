@@ -17,7 +17,7 @@ import {
 
 const PAGE = { timeoutMs: 10_000, maxBytes: 16 * 1024 * 1024 } as const;
 
-async function listAllPages<T>(
+export async function listAllPages<T>(
   host: Host,
   path: string,
   summarize: (item: unknown) => T,
