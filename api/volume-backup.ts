@@ -24,6 +24,21 @@ export interface BackedUpVolume {
   readonly problem?: string;
 }
 
+/**
+ * This health check fails while a claim has no directory. An older `cctl cluster apply` treats a check whose name starts
+ * with `disk` as a warning, so it still finishes on a machine whose volume had no copy.
+ */
+export const MISSING_VOLUMES_CHECK_NAME = "disk contents";
+
+/** A claim that is bound to the node but has no directory on it. */
+export interface MissingVolume {
+  /** `NAMESPACE/CLAIM`. */
+  readonly name: string;
+  readonly path: string;
+  /** Says so, and how to go on. */
+  readonly problem: string;
+}
+
 /** A finished backup or check. */
 export interface VolumeBackupOutcome {
   readonly id: string;
@@ -42,6 +57,8 @@ export interface VolumeBackupStatus {
   /** The public keys to which the repository's password was last encrypted. */
   readonly recipients?: readonly string[];
   readonly volumes: readonly BackedUpVolume[];
+  /** Absent if no claim is known to lack its directory. */
+  readonly missing?: readonly MissingVolume[];
   readonly lastBackup?: VolumeBackupOutcome;
   /** When a backup started that is still running or was interrupted. */
   readonly unfinishedSince?: string;

@@ -38,7 +38,8 @@ async function listVolumes(context: CctlContext, { positionals: [node = ""] }: P
   const response = await client.value.get("/v1/volume-backup");
   if (!response.ok) return explainMissingRoute(client.value, response.error);
   printResponse(context, response.value, (status) => formatVolumeList(status, context.clock.nowMs()));
-  return ok(response.value.json.problem === undefined ? cctlExitCodes.done : cctlExitCodes.failed);
+  const { problem, missing } = response.value.json;
+  return ok(problem === undefined && missing === undefined ? cctlExitCodes.done : cctlExitCodes.failed);
 }
 
 async function backUpVolumes(context: CctlContext, { positionals: [node = ""] }: ParsedArguments): CommandResult {

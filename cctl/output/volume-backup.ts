@@ -14,9 +14,10 @@ function formatCells({ name, good, pausedMs, isEmpty, problem }: BackedUpVolume,
   return [name, `${age} ago`, formatSize(good.sizeBytes), good.consistency, lastRun];
 }
 
-export function formatVolumeTable({ volumes }: VolumeBackupStatus, nowMs: number): string {
-  if (volumes.length === 0) return "no volumes\n";
+export function formatVolumeTable({ volumes, missing = [] }: VolumeBackupStatus, nowMs: number): string {
+  if (volumes.length + missing.length === 0) return "no volumes\n";
   const rows = volumes.map((volume) => formatCells(volume, nowMs));
+  rows.push(...missing.map(({ name }) => [name, "-", "-", "-", "directory missing"]));
   return formatAlignedTable(["VOLUME", "LAST GOOD COPY", "SIZE", "CONSISTENCY", "LAST RUN"], rows);
 }
 
@@ -34,6 +35,7 @@ export function formatVolumeList(status: VolumeBackupAnswer, nowMs: number): str
       volumes.length > 0 &&
       "these volumes are not backed up; add backup.volumes to the document",
     problem,
+    ...(status.missing ?? []).map((each) => each.problem),
     ...failures.filter((failure) => problem?.includes(failure) !== true),
   ];
   const table = volumes.length === 0 && problem !== undefined ? "" : formatVolumeTable(status, nowMs);

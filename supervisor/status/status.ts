@@ -22,6 +22,7 @@ import { readClusterSettingsDigest } from "./cluster-digest.ts";
 import { type ObservedNodeFacts, type ConfigStatus, createConfigStatusReader } from "./config-status.ts";
 import { createBackupStatusReader } from "../backup/status.ts";
 import { createVolumeBackupStatusReader, findVolumeBackupProblems } from "../volume-backup/status.ts";
+import { findMissingVolumeProblems } from "../volumes/missing.ts";
 import { readSecureBootStatus } from "./secure-boot.ts";
 import type { SystemEncryptionService } from "../encryption/service.ts";
 import { findFailingDisks } from "../disk-health/report.ts";
@@ -266,6 +267,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
         ...findFailingDisks(care?.disks ?? []),
         ...(backup?.problem === undefined ? [] : [{ name: "backup", message: backup.problem }]),
         ...findVolumeBackupProblems(volumeBackup),
+        ...findMissingVolumeProblems(volumeBackup?.missing),
         ...(await findClockProblems({ host, state })),
       ],
       ended: formatCertificateExpiries(

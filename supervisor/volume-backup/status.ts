@@ -11,6 +11,7 @@ import {
   OVERDUE_GRACE_MS,
 } from "../backup/status.ts";
 import { isVolumeTaskRunning } from "../backup/volume-requests.ts";
+import { readMissingVolumes } from "../volumes/missing.ts";
 import { volumeDestinationLocation } from "./destination.ts";
 import { readVolumeBackupRecord, type VolumeBackupRecord } from "./records.ts";
 import { listBackupSources } from "./sources.ts";
@@ -54,12 +55,14 @@ export function createVolumeBackupStatusReader(
     const { repository, passwordFile, lastBackup, unfinishedSince, lastCheck, volumes = [] } = record;
     const { sources, error } = await listBackupSources(host, document);
     const problem = error ? formatErrorOnOneLine(error) : backup && (await findProblem(backup, record, baseline.atMs));
+    const missing = error ? [] : await readMissingVolumes(host, document);
     const recorded = new Map(volumes.map((volume) => [volume.path, volume]));
     return {
       ...(backup && { schedule: backup.schedule }),
       ...(repository && { repository }),
       ...(passwordFile && { recipients: passwordFile.recipients }),
       volumes: error ? volumes : sources.map(({ name, path }) => recorded.get(path) ?? { name, path }),
+      ...(missing.length > 0 && { missing }),
       ...(lastBackup && { lastBackup }),
       ...(unfinishedSince && { unfinishedSince }),
       ...(lastCheck && { lastCheck }),

@@ -43,6 +43,7 @@ import { createRestoreFenceWatcher } from "../restore/fence-watch.ts";
 import { createUpgradeLockGrantWatcher } from "../upgrade/auto/grant-watch.ts";
 import { createRollbackNetworkWatcher } from "../upgrade/network-blame.ts";
 import { createSpaceWatcher } from "../space/watch.ts";
+import { createMissingVolumeWatcher } from "../volumes/missing-watch.ts";
 import { createUpsWatcher } from "./ups-watch.ts";
 import { createVipInterfaceWatcher } from "./vip-interface-watch.ts";
 import { createVipWatcher } from "./vip-watch.ts";
@@ -95,6 +96,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   const space = createSpaceWatcher({ ...ports("space.json"), document: inServiceDocument });
   const ownMachineWatches = {
     space,
+    missingVolumes: createMissingVolumeWatcher({ host, state, emit, document, node }),
     lateDisks: createLateDiskWatcher({ ...daemon, ...ports("late-disks.json"), document: inServiceDocument }),
     overlays: createOverlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),
     vip: createVipWatcher({ ...ports("vip.json"), document: inServiceDocument }),

@@ -1,0 +1,48 @@
+/** Reports the claims that are bound to this node but have no directory on it. */
+import { MISSING_VOLUMES_CHECK_NAME, type MissingVolume } from "../../api/volume-backup.ts";
+import type { Document } from "../../config/document.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { HealthProblem } from "../node/health-problem.ts";
+
+/** The watch keeps its findings here, so that a status needs no request to Kubernetes. */
+export const MISSING_VOLUMES_PATH = "/run/corium/missing-volumes.json";
+const MAX_IN_HEALTH_CHECK = 3;
+
+export type LostDirectory = Pick<MissingVolume, "name" | "path">;
+
+export async function isDirectoryMissing({ files }: Host, path: string): Promise<boolean> {
+  const stat = await files.stat(path);
+  return stat.ok && stat.value === null;
+}
+
+export function describeLostDirectory({ name, path }: LostDirectory, { backup }: Document): string {
+  const command = `cctl volume restore NODE ${path}`;
+  const fix =
+    backup?.volumes === undefined
+      ? `start it without its data with \`${command} --empty\``
+      : `restore it with \`${command}\` (if it has no copy, add --empty to start without its data)`;
+  return `the directory of volume claim ${name} is missing, so its pods cannot start; ${fix}, or delete the claim`;
+}
+
+/** Returns the watch's last findings, except those whose directory is back. */
+export async function readMissingVolumes(host: Host, document: Document): Promise<readonly MissingVolume[]> {
+  const text = document.volumes && (await host.files.readText(MISSING_VOLUMES_PATH));
+  const found = text?.ok === true ? parseJson(text.value) : undefined;
+  const missing: MissingVolume[] = [];
+  for (const volume of Array.isArray(found) ? (found as readonly LostDirectory[]) : []) {
+    if (await isDirectoryMissing(host, volume.path))
+      missing.push({ ...volume, problem: describeLostDirectory(volume, document) });
+  }
+  return missing;
+}
+
+export function findMissingVolumeProblems(missing: readonly MissingVolume[] = []): readonly HealthProblem[] {
+  if (missing.length === 0) return [];
+  const more = missing.length - MAX_IN_HEALTH_CHECK;
+  const parts = [
+    ...missing.slice(0, MAX_IN_HEALTH_CHECK).map(({ problem }) => problem),
+    ...(more > 0 ? [`\`cctl volume list NODE\` shows ${more} more`] : []),
+  ];
+  return [{ name: MISSING_VOLUMES_CHECK_NAME, message: parts.join("; ") }];
+}
