@@ -112,5 +112,10 @@ export interface VolumeRestoreStatus extends VolumeRestorePlan {
 
 export interface ClusterVolumesAnswer {
   /** The volumes of the default StorageClass that a claim is bound to. */
-  readonly volumes: readonly { readonly path: string; readonly node: string }[];
+  readonly volumes: readonly {
+    readonly path: string;
+    readonly node: string;
+    /** The pods that use it, as `NAMESPACE/NAME`. Absent if they could not be listed, and on older nodes. */
+    readonly pods?: readonly string[];
+  }[];
 }

@@ -7,7 +7,7 @@ import type { Departure } from "./model.ts";
 export const describeUnreachableVolumes = ({ flag, volumeClaims = [] }: Departure): readonly string[] =>
   volumeClaims.map(
     (claim) =>
-      `the data of volume claim ${claim} is neither erased nor copied from its disk; ${
-        flag === "remove" ? "pods that use the claim stay Pending" : "on another disk, only a backup can bring it back"
+      `the data of volume claim ${claim} is neither erased nor copied from its disk${
+        flag === "remove" ? "" : "; on another disk, only a backup can bring it back"
       }`,
   );

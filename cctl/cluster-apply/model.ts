@@ -11,6 +11,7 @@ import type { SecretsByName } from "../client/secrets.ts";
 import type { ClusterMember, Known, NodeSnapshot, Phase, RunNode } from "../engine/model.ts";
 import type { RollingChangePhase } from "../engine/rolling-change.ts";
 import type { SharedChangePhase } from "../engine/shared-change.ts";
+import type { StrandedVolume } from "../output/stranded-volumes.ts";
 import type { FirstTrust, MachineRecord } from "../store/cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
 
@@ -125,6 +126,8 @@ export interface Departure extends RunNode {
   readonly alsoDown?: readonly string[] | undefined;
   /** The claims whose volumes are on the machine, according to the cluster. Absent if the machine responds. */
   readonly volumeClaims?: readonly string[] | undefined;
+  /** The volumes that stay on a machine which is removed, with their copies and pods. */
+  readonly volumes?: readonly StrandedVolume[];
   /** The request that resets the machine, and the response to its dry run. Absent if the machine does not respond. */
   readonly reset?: { readonly body: ResetBody; readonly plan: ResetAnswer };
   /** What the cluster's record says under this name afterwards. */

@@ -11,6 +11,7 @@ import { formatFirstBootPlan } from "../output/first-boot.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
+import { formatStrandedVolumes } from "../output/stranded-volumes.ts";
 import { describeUnreachableVolumes } from "./departure-volumes.ts";
 import { listStayingControllers } from "./lint.ts";
 import {
@@ -110,6 +111,7 @@ function formatDeparture(one: Departure, plan: ClusterPlan, paint: Colorizer): r
     ...formatPlanSection("erased", reset?.plan.erased ?? []),
     ...formatPlanSection("kept", reset?.plan.kept ?? []),
     ...formatPlanSection("left behind", describeUnreachableVolumes(one)),
+    ...formatStrandedVolumes(one.volumes ?? []),
   ];
 }
 
@@ -280,11 +282,12 @@ export function toPlanJson(plan: ClusterPlan): object {
     ...(plan.founder === undefined ? {} : { founder: plan.founder }),
     ...(unlisted.ok && { unlisted: unlisted.value.map(({ name }) => name) }),
     skipped: listSkippedMachines(plan).map(({ name }) => name),
-    leaving: plan.departures.map(({ name, pin, reset, volumeClaims, problems }) => ({
+    leaving: plan.departures.map(({ name, pin, reset, volumeClaims, volumes, problems }) => ({
       name,
       address: pin?.address,
       reset: reset?.plan,
       volumeClaims,
+      volumes,
       problems: toLines(problems),
     })),
     steps: isPlanRefused(plan) ? [] : listSteps(plan),

@@ -7,6 +7,7 @@ import { type ClusterMember, type Known, listMembers, runsControlPlane } from ".
 import { readClusterState } from "../engine/snapshot.ts";
 import { findAndClaimMachines } from "./claim.ts";
 import { checkDepartures, findDepartures, toDepartureInPlace } from "./departures.ts";
+import { addStrandedVolumes } from "./find-stranded-volumes.ts";
 import { type RenderedMachine, renderDocuments, toMachineRecord } from "./documents.ts";
 import { dryRunMachines } from "./dry-run.ts";
 import { saveFoundTunnels } from "./hub-store.ts";
@@ -88,10 +89,11 @@ export async function takeClusterSnapshot(
   if (context.io.signal.aborted) return interruptedFailure();
   if (!machines.ok) return machines;
   const inPlace = machines.value.filter(({ action }) => action === "replace");
-  const departures = await checkDepartures(session, machines.value, [
+  const checked = await checkDepartures(session, machines.value, [
     ...leaving.value.map((one) => withSuccessorRecord(one, rendered.value)),
     ...inPlace.map((one) => toDepartureInPlace(one, members)),
   ]);
+  const departures = await addStrandedVolumes(session, machines.value, checked);
   const withVolumes = await planVolumeRestores(session, { machines: machines.value, members });
   if (context.io.signal.aborted) return interruptedFailure();
   return ok({

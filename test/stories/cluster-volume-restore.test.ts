@@ -1,10 +1,12 @@
-/** Tests what `cctl cluster apply` plans for a replaced machine's volumes. test/volume-restore/ has the real restic. */
+/** Tests what `cctl cluster apply` plans for a leaving machine's volumes. test/volume-restore/ has the real restic. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { HOSTNAME_LABEL } from "../../k0s/volumes/persistent-volumes.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { readVolumeRestoreRecord } from "../../state/volume-restore.ts";
+import { updateVolumeBackupRecord } from "../../supervisor/volume-backup/records.ts";
 import { k0sError } from "../support/fake-k0s.ts";
+import { buildPersistentVolume, buildPodWithClaim, serveVolumesApi } from "../support/fake-volumes-api.ts";
 import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { type ClusterSite, createClusterSite } from "./cluster-site.ts";
 import { type StoryNode, activeFakeUnit } from "./story-node.ts";
@@ -82,4 +84,38 @@ test("no member is removed while the copies or the claims cannot be listed", asy
   site.node("c1").k0s.on("kubectl get persistentvolumes", k0sError("timed out"));
   expect((await site.apply("--replace w1 --yes")).all).toContain("failed to list the PersistentVolumes");
   expect(site.log).toEqual([]);
+});
+
+test("the plan to remove a machine says which volumes have no copy, and which pods stay pending", async () => {
+  const [c1, w1] = [await boot("c1", 11), await boot("w1", 12)];
+  site.operator.put("secrets/s3", "the bucket's key");
+  site.write(["c1", "w1"], HEAD);
+  expect((await site.apply()).status).toBe(0);
+  const cluster = serveVolumesApi(c1.machine, "admin");
+  cluster.volumes = [buildPersistentVolume("pvc-1", "shop/db", "w1"), buildPersistentVolume("pvc-2", "shop/log", "w1")];
+  cluster.pods = [buildPodWithClaim("db-0", "shop/db")];
+  c1.k0s.on("kubectl get persistentvolumes", JSON.stringify({ items: cluster.volumes }));
+  for (const { spec } of cluster.volumes) w1.machine.put(`${spec.local.path}/rows`, "");
+  for (const { machine } of [c1, w1])
+    machine.programs.set("systemd-analyze", () => "Next elapse: Mon 2100-01-01 00:00:00 UTC\n");
+  const good = { snapshot: "1", at: "2026-03-01T00:00:00Z", sizeBytes: 1, consistency: "paused" } as const;
+  updateVolumeBackupRecord(w1.state, "s3:https://s3.test/shop/volumes/shop", {
+    volumes: [{ name: "shop/log", path: "/var/lib/volumes/pvc-2_shop_log", good }],
+  });
+  site.write(["c1"], HEAD);
+  const plan = async (): Promise<string> => (await site.apply("--remove w1 --dry-run")).out;
+  expect(await plan()).toContain(`  copies of the volumes:
+    - shop/db: w1 has made NO COPY of it
+    - shop/log: the last copy is from ${good.at}; later changes are only on w1
+  pods that stay Pending:
+    - shop/db-0, which uses claim shop/db
+
+`);
+  updateVolumeBackupRecord(w1.state, "s3:https://s3.test/shop/volumes/shop", { repository: "/srv/copies/restic-w1" });
+  expect(await plan()).toContain(`shop/log: the last copy, from ${good.at}, is ALSO ON w1`);
+  cluster.isDown = true;
+  await site.powerOff("w1");
+  expect(await plan()).toMatch(/shop\/db: unknown whether it has a copy[^]*every pod that uses claim shop\/db/);
+  Object.assign(c1.services, { repositories: { openBucket: () => ({ list: async () => ok([]) }) } });
+  expect(await plan()).toContain("shop/db: NO COPY from w1 was found at the backup destination");
 });

@@ -7,6 +7,7 @@ import type { Document } from "../../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { secretFilePath } from "../../../config/secret-files.ts";
 import { withoutJoinBlock } from "../../../config/without-join.ts";
+import { listBoundVolumesWithPods } from "../../../k0s/volumes/bound.ts";
 import { listClusterVolumes } from "../../../k0s/volumes/persistent-volumes.ts";
 import { type AppError, fail, formatError, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import type { Host } from "../../../lib/core/ports.ts";
@@ -93,7 +94,11 @@ export const VOLUME_RESTORE_ROUTES: readonly Route[] = [
       const controller = requireController(services);
       if (!controller.ok) return controller.error;
       const volumes = await listClusterVolumes(services.host);
-      return volumes.ok ? jsonResponse(200, { volumes: volumes.value }) : refuse(volumes.error);
+      if (!volumes.ok) return refuse(volumes.error);
+      const bound = await listBoundVolumesWithPods(services.host);
+      if (!bound.ok) return jsonResponse(200, { volumes: volumes.value });
+      const listPods = (path: string) => bound.value.find((each) => each.path === path)?.pods ?? [];
+      return jsonResponse(200, { volumes: volumes.value.map((each) => ({ ...each, pods: listPods(each.path) })) });
     },
   },
   defineRouteWithBody({
