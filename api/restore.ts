@@ -93,6 +93,8 @@ export interface RestoreProgress {
   readonly missing: readonly string[];
   /** Commands that you can run to bring the missing workers back. */
   readonly hints: readonly string[];
+  /** After `cctl cluster recover`, the pods that are not waited for because their volumes were on lost controllers. */
+  readonly stranded?: readonly string[];
   readonly firstBoot?: FirstBootRestore;
 }
 
@@ -107,5 +109,16 @@ export interface QuorumAnswer {
     readonly isSelf: boolean;
     /** True if the member has just responded to this controller. */
     readonly isUp: boolean;
+  }[];
+  /**
+   * The claims that are bound to a directory on one node, as this controller last saw them with quorum. Absent if it has
+   * never listed them.
+   */
+  readonly volumes?: readonly {
+    /** `NAMESPACE/CLAIM`. */
+    readonly name: string;
+    readonly path: string;
+    readonly node: string;
+    readonly pods: readonly string[];
   }[];
 }

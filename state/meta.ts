@@ -68,6 +68,8 @@ export type StateMetadataKey =
   | "volume-restore"
   /** The PersistentVolumes that are being bound to this node (supervisor/volume-restore/rebind.ts). */
   | "volume-rebind"
+  /** The node and the pods of each volume, as this controller last saw them (supervisor/volumes/placement-watch.ts). */
+  | "volume-placement"
   /** The time from which the k0s data dates, if a restore or unfencing made that later than the first boot. */
   | "data-dates"
   /** The last release index, and the outcome of the upgrade timer's last run (supervisor/upgrade/auto/records.ts). */

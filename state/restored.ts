@@ -24,10 +24,13 @@ export interface PostRestoreWorkloadStatus {
   readonly sinceMs: number;
   /** The Nodes and workloads that were already down when the backup was made. */
   readonly notRunning: readonly string[];
+  /** True if the backup was made without quorum, so that the other controllers and their volumes are lost. */
+  readonly isRecovery?: true;
   readonly state: "waiting" | "overdue" | "finished";
   /** The result of the last check. See `RestoreProgress`. */
   readonly missing?: readonly string[];
   readonly hints?: readonly string[];
+  readonly stranded?: readonly string[];
 }
 
 export function readRestoreRecord(meta: Pick<KeyValueRepository, "get">): RestoreRecord | undefined {

@@ -247,12 +247,17 @@ const parseBackupDocument = ({ document }: ValidatedBackup): Document | undefine
 
 const createRestoreRecord = (
   { clock }: Host,
-  { datastore, controllers, at, notRunning = [] }: BackupManifest,
+  { datastore, controllers, at, notRunning = [], withoutQuorum }: BackupManifest,
 ): Omit<RestoreRecord, "former"> => ({
   datastore,
   backupAtMs: Date.parse(at),
   controllers: controllers.map(({ name }) => name),
-  workload: { sinceMs: Math.max(clock.nowMs(), Date.parse(at)), notRunning, state: "waiting" },
+  workload: {
+    sinceMs: Math.max(clock.nowMs(), Date.parse(at)),
+    notRunning,
+    ...(withoutQuorum === true && { isRecovery: true }),
+    state: "waiting",
+  },
 });
 
 /**

@@ -24,7 +24,8 @@ export function readPostRestoreWorkloadStatus(
 
 export function readRestoreProgress(meta: Pick<KeyValueRepository, "get">): RestoreProgress {
   const awaited = readPostRestoreWorkloadStatus(meta);
-  return { state: awaited?.state ?? "none", missing: awaited?.missing ?? [], hints: awaited?.hints ?? [] };
+  const { state = "none", missing = [], hints = [], stranded = [] } = awaited ?? {};
+  return { state, missing, hints, ...(stranded.length > 0 && { stranded }) };
 }
 
 /** Returns the restore that set this machine up, unless another one has followed it. */

@@ -1,8 +1,9 @@
 import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
-import { recordRestoreTime, writeRestoreRecord } from "../../state/restored.ts";
+import { type RestoreRecord, recordRestoreTime, writeRestoreRecord } from "../../state/restored.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { buildPersistentVolume } from "../../test/support/fake-volumes-api.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { readClusterStateForBackup } from "../backup/cluster-facts.ts";
@@ -45,7 +46,7 @@ const pod = (name: string, owner: string | undefined, nodeName: string, status: 
  * Creates a restored cluster with the new machine n1 and the worker w1, and everything running. The fake API server
  * returns one object per page.
  */
-function setUpRestoredCluster(notRunning: readonly string[] = []) {
+function setUpRestoredCluster(notRunning: readonly string[] = [], record?: RestoreRecord) {
   const lists: Record<string, object[]> = {
     nodes: [node("n1"), node("w1")],
     leases: [lease("n1"), lease("w1")],
@@ -76,13 +77,16 @@ function setUpRestoredCluster(notRunning: readonly string[] = []) {
   recordBaseline(state, "role: controller+worker\n");
   state.meta.set("in-service-at-ms", "1");
   const workload = { sinceMs: NOW_MS, notRunning, state: "waiting" } as const;
-  writeRestoreRecord(state.meta, {
-    datastore: "etcd",
-    controllers: [],
-    former: [],
-    firstBoot: { isUnpacked: true },
-    workload,
-  });
+  writeRestoreRecord(
+    state.meta,
+    record ?? {
+      datastore: "etcd",
+      controllers: [],
+      former: [],
+      firstBoot: { isUnpacked: true },
+      workload,
+    },
+  );
   recordRestoreTime(state.meta, NOW_MS);
   const balancer = { isDown: false };
   const watch = createRestoredWorkloadWatcher({
@@ -214,4 +218,35 @@ test("counts the pods of all revisions of a Deployment that is stuck in a rollou
   expect((await after(0)).missing).toEqual(["Deployment apps/web: 1 of 2 pods ready (CrashLoopBackOff)"]);
   lists["replicasets"] = listRevisions("1");
   expect((await after(0)).missing).toEqual([]);
+});
+
+/** The StatefulSet's first pod needs a volume of the lost controller n2, so its second pod is never created. */
+function setUpLostVolume(recovery: { readonly isRecovery?: true }) {
+  const workload = { sinceMs: NOW_MS, notRunning: [], state: "waiting", ...recovery } as const;
+  const cluster = setUpRestoredCluster([], { datastore: "etcd", controllers: ["n1", "N2"], former: [], workload });
+  const addPending = (name: string, owner: string | undefined, holder: string): void => {
+    const spec = { volumes: [{ persistentVolumeClaim: { claimName: name } }] };
+    cluster.lists["pods"]?.push({ metadata: metadata(name, owner), spec });
+    (cluster.lists["persistentvolumes"] ??= []).push(buildPersistentVolume(`pvc-${name}`, `apps/${name}`, holder));
+  };
+  cluster.lists["statefulsets"] = [{ metadata: metadata("db"), spec: { replicas: 3 } }];
+  addPending("db-0", "StatefulSet db", "n2");
+  addPending("notes", undefined, "n2");
+  return { ...cluster, addPending };
+}
+
+test("a recovery names the pods whose volumes were on a lost controller, and does not wait for them", async () => {
+  const { after } = setUpLostVolume({ isRecovery: true });
+  await after(0);
+  expect(await after(10)).toMatchObject({ state: "finished", stranded: ["Pod apps/db-0", "Pod apps/notes"] });
+});
+
+test("a recovery still waits for a pod whose volume is on a remaining node", async () => {
+  const { after, addPending } = setUpLostVolume({ isRecovery: true });
+  addPending("db-1", "StatefulSet db", "n1");
+  expect((await after(0)).missing).toEqual(["StatefulSet apps/db: 0 of 3 pods ready (not ready)"]);
+});
+
+test("the restore of an ordinary backup waits for pods whose volumes are on another controller", async () => {
+  expect((await setUpLostVolume({}).after(0)).missing).toHaveLength(2);
 });

@@ -3,9 +3,11 @@
  * succeeded, and reports what is missing.
  */
 import { formatDefragCommand } from "../../api/messages/datastore.ts";
+import { formatRunningWorkload } from "../../api/messages/restored-workload.ts";
 import type { RestoreProgress } from "../../api/restore.ts";
 import { isQuotaExceededError, writeTestLease } from "../../k0s/datastore/api-server.ts";
-import { findMissingWorkloads } from "../../k0s/workload/missing.ts";
+import { listBoundVolumes } from "../../k0s/volumes/bound.ts";
+import { type ClusterWorkloadState, findMissingWorkloads } from "../../k0s/workload/missing.ts";
 import { readClusterWorkloads } from "../../k0s/workload/snapshot.ts";
 import { type PostRestoreWorkloadStatus, readRestoreRecord, writeRestoreRecord } from "../../state/restored.ts";
 import { createRestoredAlarmClearer, isRestoredDataStarting } from "./clear-alarms.ts";
@@ -28,7 +30,7 @@ export interface RestoredWorkloadWatchDependencies extends Omit<
   readonly isBalancerDown: () => Promise<boolean>;
 }
 
-type Findings = Pick<RestoreProgress, "missing" | "hints">;
+type Findings = Pick<RestoreProgress, "missing" | "hints" | "stranded">;
 
 const WAITING_POLL_MS = 3_000;
 const POLL_MS = 60_000;
@@ -53,7 +55,22 @@ export function createRestoredWorkloadWatcher(
   const clearAlarms = createRestoredAlarmClearer(ports);
   let runningSinceMs: number | undefined;
 
-  async function inspect({ sinceMs, notRunning }: PostRestoreWorkloadStatus, untilMs: number): Promise<Findings> {
+  /** Lists the pods whose volumes are on a controller that the recovery has removed. */
+  async function listStrandedPods({ nodes, pods }: ClusterWorkloadState): Promise<readonly string[]> {
+    const controllers = readRestoreRecord(state.meta)?.controllers.map((name) => name.toLowerCase()) ?? [];
+    const own = ports.node()?.name;
+    const lost = controllers.filter((name) => name !== own && !nodes.some((node) => node.name === name));
+    const waiting = pods.filter(({ isExpected, claims }) => isExpected && claims.length > 0);
+    const volumes = waiting.length === 0 ? undefined : await listBoundVolumes(host);
+    if (volumes?.ok !== true) return [];
+    const gone = new Set(volumes.value.flatMap(({ name, node }) => (lost.includes(node) ? name : [])));
+    return waiting.flatMap(({ id, claims }) => (claims.some((claim) => gone.has(claim)) ? id : []));
+  }
+
+  async function inspect(
+    { sinceMs, notRunning, isRecovery }: PostRestoreWorkloadStatus,
+    untilMs: number,
+  ): Promise<Findings> {
     const balancer = (await ports.isBalancerDown()) ? ["this node's load balancer cannot reach any controller"] : [];
     const snapshot = await readClusterWorkloads(host);
     if (!snapshot.ok) return { missing: [`the Kubernetes API: ${snapshot.error.message}`], hints: [] };
@@ -66,12 +83,15 @@ export function createRestoredWorkloadWatcher(
     const name = ports.node()?.name;
     const isNewMachine = readRestoreRecord(state.meta)?.firstBoot !== undefined;
     const ownNode = name === undefined ? undefined : { name, isNewMachine };
-    const found = findMissingWorkloads(snapshot.value, { sinceMs, untilMs, ignored: notRunning, ownNode });
+    const stranded = isRecovery === true && !isNewMachine ? await listStrandedPods(snapshot.value) : [];
+    const criteria = { sinceMs, untilMs, ignored: notRunning, ownNode, stranded: new Set(stranded) };
+    const found = findMissingWorkloads(snapshot.value, criteria);
     const overflow = found.length > MAX_LISTED ? [`and ${found.length - MAX_LISTED} more`] : [];
     const workers = found.flatMap(({ silentNode }) => silentNode ?? []).filter((worker) => worker.name !== name);
     return {
       missing: [...balancer, ...found.slice(0, MAX_LISTED).map(({ id, reason }) => `${id}: ${reason}`), ...overflow],
       hints: formatMissingWorkerHints(workers.slice(0, MAX_HINTED_WORKERS)),
+      ...(isRecovery && { stranded }),
     };
   }
 
@@ -95,7 +115,11 @@ export function createRestoredWorkloadWatcher(
     recordWatcherEvents(
       ports,
       isFinished
-        ? { kind: "restore-finished", severity: "info", message: "the restore is finished: the workload is running" }
+        ? {
+            kind: "restore-finished",
+            severity: "info",
+            message: `the restore is finished: ${formatRunningWorkload(findings)}`,
+          }
         : { kind: "restore-overdue", severity: "error", message: formatProgress(workload) },
     );
   }

@@ -44,6 +44,7 @@ import { createUpgradeLockGrantWatcher } from "../upgrade/auto/grant-watch.ts";
 import { createRollbackNetworkWatcher } from "../upgrade/network-blame.ts";
 import { createSpaceWatcher } from "../space/watch.ts";
 import { createMissingVolumeWatcher } from "../volumes/missing-watch.ts";
+import { createVolumePlacementWatcher } from "../volumes/placement-watch.ts";
 import { createUpsWatcher } from "./ups-watch.ts";
 import { createVipInterfaceWatcher } from "./vip-interface-watch.ts";
 import { createVipWatcher } from "./vip-watch.ts";
@@ -97,6 +98,12 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   const ownMachineWatches = {
     space,
     missingVolumes: createMissingVolumeWatcher({ host, state, emit, document, node }),
+    volumePlacement: createVolumePlacementWatcher({
+      host,
+      state,
+      emit,
+      isNeeded: () => mayHavePeers() && document()?.volumes !== undefined,
+    }),
     lateDisks: createLateDiskWatcher({ ...daemon, ...ports("late-disks.json"), document: inServiceDocument }),
     overlays: createOverlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),
     vip: createVipWatcher({ ...ports("vip.json"), document: inServiceDocument }),

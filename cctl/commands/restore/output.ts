@@ -2,6 +2,7 @@
 import type { RestoreAnswer } from "../../../api/restore.ts";
 import { formatShortDuration, escapeControlChars } from "../../output/printable.ts";
 import { formatPlanSection } from "../../output/plan-section.ts";
+import { type StrandedVolume, formatStrandedVolumes } from "../../output/stranded-volumes.ts";
 import type { Survivor } from "./survey.ts";
 
 const formatAge = (ms: number): string =>
@@ -77,7 +78,12 @@ export function formatRejoinInstructions(node: string, plan: RestoreAnswer, isFi
 export const CLUSTER_APPLY_NEXT_STEP =
   "Next: a cluster file manages this cluster; update the addresses in it, then run cctl cluster apply -f FILE\n";
 
-export function formatRecoveryPlan({ client, others }: Survivor): string {
+/** `volumes` are those of the other controllers, and are undefined if the survivor has no list of them. */
+export function formatRecoveryPlan(
+  { client, status, others }: Survivor,
+  volumes: readonly StrandedVolume[] | undefined,
+): string {
+  const isUnknown = volumes === undefined && status.volumeBackup !== undefined;
   return [
     `recovery of the cluster from ${client.label}, which becomes its only controller`,
     ...formatPlanSection("lost", [
@@ -88,6 +94,7 @@ export function formatRecoveryPlan({ client, others }: Survivor): string {
       "a copy of the old data, as an encrypted backup on this machine and on the node",
       "the node's document, secrets and volumes",
     ]),
+    ...formatStrandedVolumes(volumes ?? []),
     ...formatPlanSection(
       "must be powered off",
       others.map(({ name, address }) => `${name} (${address})`),
@@ -95,6 +102,9 @@ export function formatRecoveryPlan({ client, others }: Survivor): string {
     ...formatPlanSection("warnings", [
       `every container on ${client.name} restarts`,
       `k0s uninstalls any add-on that is not in the document of ${client.name}, with its volume claims`,
+      ...(isUnknown
+        ? [`${client.name} has no list of the other controllers' volumes; pods that use one stay Pending`]
+        : []),
     ]),
     "",
   ].join("\n");

@@ -111,6 +111,40 @@ test("lists the kubeconfigs that work, because a revocation may be among the mis
   expect(err).toMatch(/brought back these kubeconfigs[^]*0a1b +eve/);
 });
 
+test("names the lost controllers' volumes and their pods, in the plan and at the end", async () => {
+  const volumes = [1, 2].map((n) => ({ name: `shop/data-${n}`, path: "/v", node: `n${n}`, pods: [`shop/db-${n}`] }));
+  const { recover } = await createSite({
+    [QUORUM]: { hasQuorum: false, members: [member(1), member(2), member(3)], volumes },
+    "GET /v1/restore": { state: "finished", missing: [], hints: [], stranded: ["Pod shop/db-2"] },
+  });
+  const { status, out } = await recover(CONFIRMED);
+  expect(out).toContain("- shop/data-2: unknown whether it has a copy");
+  expect(out).toContain("pods that stay Pending:\n    - shop/db-2, which uses claim shop/data-2\n");
+  expect(out).toMatch(/finished: the workload is running, except .*: Pod shop\/db-2\n/);
+  expect([status, out.includes("shop/data-1")]).toEqual([0, false]);
+});
+
+test.each([
+  [{ action: "no-copy" }, "NO COPY from n2 was found"],
+  [{ action: "restore", snapshot: { at: "2026-03-01T00:00:00Z" } }, "the last copy is from 2026-03-01T00:00:00Z"],
+  [undefined, "unknown whether it has a copy"],
+])("has the survivor look up the copy of a lost controller's volume: %j", async (item, text) => {
+  const volumes = [{ name: "shop/db", path: "/v", node: "n2", pods: [] }];
+  const { recover, writes } = await createSite({
+    ...controller("n1", false, { volumeBackup: { schedule: "daily", volumes: [] } }).routes,
+    [QUORUM]: { hasQuorum: false, members: [member(1), member(2), member(3)], volumes },
+    "POST /v1/volume-restore/plan": item === undefined ? 409 : { locked: [], items: [{ path: "/v", ...item }] },
+  });
+  const { status, out } = await recover(["--dry-run"]);
+  expect(out).toContain(`- shop/db: ${text}`);
+  expect([status, writes]).toEqual([0, ["POST /v1/volume-restore/plan"]]);
+});
+
+test("warns if a survivor with volumes has no list of the others' volumes", async () => {
+  const { recover } = await createSite(controller("n1", false, { volumeBackup: { volumes: [] } }).routes);
+  expect((await recover(["--dry-run"])).out).toContain("has no list of the other controllers' volumes");
+});
+
 test("prints one JSON document", async () => {
   const { out } = await (await createSite()).recover([...CONFIRMED, "--output", "json"]);
   expect(JSON.parse(out)).toMatchObject({ status: "restored", hostname: "n1", file: "/old.age" });

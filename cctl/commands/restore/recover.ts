@@ -6,15 +6,18 @@ import type { RestoreAnswer } from "../../../api/restore.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
+import { readBackupKey } from "../../cli/backup-key.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { refuseExistingFile, takeVerifiedBackup } from "../../client/backup.ts";
 import { createNodeClient } from "../../client/client.ts";
 import { printRestoredGrants } from "../../client/restored-grants.ts";
 import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
+import { findVolumeCopies } from "../../client/find-volume-copies.ts";
 import { followOperation } from "../../client/follow.ts";
 import { printJsonOrYaml } from "../../client/print-response.ts";
 import { explainTooOld } from "../../client/too-old.ts";
 import { escapeControlChars } from "../../output/printable.ts";
+import type { StrandedVolume } from "../../output/stranded-volumes.ts";
 import { findManagedNodes } from "../../store/managed-nodes.ts";
 import { formatRecoveryNextSteps, formatRecoveryPlan } from "./output.ts";
 import {
@@ -67,8 +70,14 @@ async function recoverCluster(
   const named = checkNamesAreMembers(survivor, poweredOff);
   const alone = named.ok ? await requireNoControllerRuns(context, survivor) : named;
   if (!alone.ok) return alone;
-  printText(context, formatRecoveryPlan(survivor));
-  const summary = { hostname: status.hostname, former: others.map(({ name, address }) => ({ name, address })) };
+  const lookup = { controllers: [survivor], readKey: readBackupKey };
+  const volumes = survivor.volumes && (await findVolumeCopies(context, lookup, survivor.volumes));
+  printText(context, formatRecoveryPlan(survivor, volumes));
+  const summary = {
+    hostname: status.hostname,
+    former: others.map(({ name, address }) => ({ name, address })),
+    volumes,
+  };
   if (flags.has("dry-run")) {
     printText(context, `Next: ${escapeControlChars(formatRecoverCommand(survivor))}\n`);
     if (context.output !== "text") printJsonOrYaml(context, { status: "planned", ...summary });
@@ -90,8 +99,13 @@ async function recoverCluster(
   return running.ok ? ok(cctlExitCodes.done) : running;
 }
 
+interface SurvivorWithVolumes extends Survivor {
+  /** The volumes of the other controllers, as the survivor last saw them. Undefined if it has no list. */
+  readonly volumes: readonly StrandedVolume[] | undefined;
+}
+
 /** Fails unless the node is one of several etcd members and has no quorum. */
-async function inspectSurvivor(context: CctlContext, node: string): Promise<Result<Survivor, AppError>> {
+async function inspectSurvivor(context: CctlContext, node: string): Promise<Result<SurvivorWithVolumes, AppError>> {
   const created = await createNodeClient(context, node);
   if (!created.ok) return created;
   const client = created.value;
@@ -107,7 +121,10 @@ async function inspectSurvivor(context: CctlContext, node: string): Promise<Resu
   const { hasQuorum, members } = quorum.value.json;
   if (hasQuorum) return hasQuorumFailure(client);
   const others = members.filter(({ isSelf }) => !isSelf);
-  if (others.length > 0) return ok({ client, status: status.value.json, others });
+  const volumes = quorum.value.json.volumes
+    ?.filter((volume) => others.some(({ name }) => name.toLowerCase() === volume.node))
+    .map((volume): StrandedVolume => ({ ...volume, copy: "unknown" }));
+  if (others.length > 0) return ok({ client, status: status.value.json, others, volumes });
   return fail("last-controller", `${client.name} is already the only etcd member; nothing was changed`, {
     hint: `run \`cctl status ${client.name}\` to see why its etcd does not work`,
   });

@@ -1,4 +1,5 @@
 /** The last part of a restore: waits until the restored node reports that the workload runs. */
+import { formatRunningWorkload } from "../../../api/messages/restored-workload.ts";
 import type { RestoreAnswer, RestoreProgress } from "../../../api/restore.ts";
 import { parseDuration } from "../../../config/duration.ts";
 import type { FlagSpec, ParsedArguments } from "../../../lib/core/arguments.ts";
@@ -7,7 +8,7 @@ import { ok, type Result } from "../../../lib/core/result.ts";
 import type { NodeClient } from "../../client/client.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { createProgressLine } from "../../client/follow.ts";
-import { formatShortDuration } from "../../output/printable.ts";
+import { escapeControlChars, formatShortDuration } from "../../output/printable.ts";
 import { reconnectIntervalMs } from "../../client/read-stream.ts";
 
 export const WORKLOAD_TIMEOUT_FLAG: FlagSpec = {
@@ -37,7 +38,7 @@ export async function waitForWorkload(
   const print = (text: string): void => void (context.output === "text" && context.io.out(text));
   print(`waiting up to ${formatShortDuration(waitMs / 1000)} for the Nodes and pods of the backup\n`);
   const running = await waitForRestoredWorkload(context, client, waitMs);
-  if (running.ok) print("finished: the workload is running\n");
+  if (running.ok) print(`finished: ${escapeControlChars(formatRunningWorkload(running.value))}\n`);
   return running;
 }
 
@@ -45,19 +46,20 @@ async function waitForRestoredWorkload(
   context: CctlContext,
   client: NodeClient,
   timeoutMs: number,
-): Promise<Result<void, AppError>> {
+): Promise<Result<RestoreProgress, AppError>> {
   const { clock, io } = context;
   const show = createProgressLine(context);
   const untilMs = clock.monotonicMs() + timeoutMs;
   const hint = `the node keeps checking, and \`cctl status ${client.name}\` reports degraded until the workload runs`;
   for (;;) {
     const response = await client.get("/v1/restore");
-    const { state, missing, hints }: RestoreProgress = response.ok
+    const progress: RestoreProgress = response.ok
       ? response.value.json
       : { state: "waiting", missing: [response.error.message], hints: [] };
+    const { state, missing, hints } = progress;
     const shouldStop = state === "finished" || io.signal.aborted || clock.monotonicMs() >= untilMs;
     show(shouldStop ? undefined : ["waiting for the workload", ...missing].join("; "));
-    if (state === "finished") return ok(undefined);
+    if (state === "finished") return ok(progress);
     if (io.signal.aborted)
       return fail("interrupted", "stopped waiting for the workload; the data is restored", { hint });
     if (shouldStop) {

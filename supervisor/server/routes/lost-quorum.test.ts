@@ -4,14 +4,18 @@ import { ETCD_DATABASE_PATH } from "../../../k0s/backup.ts";
 import { fail } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { until } from "../../../sandbox/until.ts";
+import { readRestoreRecord } from "../../../state/restored.ts";
 import { fakeApi } from "../../../test/support/fake-api.ts";
 import { createBackupTestNode } from "../../../test/support/fake-backups.ts";
 import { k0sError, k0sOf } from "../../../test/support/fake-k0s.ts";
 import { servePeerPort } from "../../../test/support/fake-peer-port.ts";
+import { buildPersistentVolume, buildPodWithClaim, serveVolumesApi } from "../../../test/support/fake-volumes-api.ts";
+import { fakeHost } from "../../../test/support/fake-host.ts";
 import { CONTROLLER, createMachine, SINGLE, THREE_CONTROLLERS } from "../../../test/support/restore-machine.ts";
 import { createDecryptedBackup, packK0sArchive, uploadAndRestoreBackup } from "../../../test/support/restoring.ts";
 import { decryptSampleBackup, generateBackupKeyPair } from "../../../test/support/sample-backup.ts";
 import { ON_DEMAND_BACKUP_DIR } from "../../backup/model.ts";
+import { createVolumePlacementWatcher } from "../../volumes/placement-watch.ts";
 
 const { key, recipient } = await generateBackupKeyPair();
 const CONTROLLERS = [1, 2, 3].map((n) => ({ name: `n${n}`, address: `192.0.2.${n}`, isSelf: n === 1 }));
@@ -46,6 +50,20 @@ test.each([false, true])("etcd decides whether there is quorum, not the peers' s
   const { api } = await createSurvivor({ hasQuorum });
   const members = CONTROLLERS.map(({ name, address, isSelf }) => ({ name, address, isSelf, isUp: isSelf }));
   expect((await api.call("GET", "/v1/restore/quorum")).json).toEqual({ hasQuorum, members });
+});
+
+test("reports the volumes and pods that it last saw while Kubernetes responded", async () => {
+  const [{ api }, host] = [await createSurvivor(), fakeHost()];
+  const cluster = serveVolumesApi(host, "admin");
+  cluster.volumes = [buildPersistentVolume("pvc-1", "shop/db", "n2")];
+  cluster.pods = [buildPodWithClaim("db-0", "shop/db"), buildPodWithClaim("db-0", "test/db")];
+  const { round } = createVolumePlacementWatcher({ host, state: api.state, emit: () => {}, isNeeded: () => true });
+  await round();
+  cluster.isDown = true;
+  await round();
+  expect((await api.call("GET", "/v1/restore/quorum")).json["volumes"]).toMatchObject([
+    { name: "shop/db", node: "n2", pods: ["shop/db-0"] },
+  ]);
 });
 
 test("a node without etcd, or whose etcd stays down, does not claim to have lost quorum", async () => {
@@ -100,5 +118,6 @@ test.each([false, true])(
     expect(names.filter((name) => host.text(`/var/lib/k0s/${name}`) === "old")).toEqual(
       withoutQuorum ? cluster : names,
     );
+    expect(readRestoreRecord(api.state.meta)?.workload?.isRecovery === true).toBe(withoutQuorum);
   },
 );

@@ -19,6 +19,7 @@ import { acceptFirstBootDocument } from "../accept-document.ts";
 import { bodyErrorResponse } from "../body.ts";
 import { requireController } from "../controller.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
+import { readVolumePlacement } from "../../volumes/placement-watch.ts";
 import { jsonResponse, problem, type ErrorResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
 import { refuseIfRecoveryKeyMissing } from "../require-recovery-key.ts";
@@ -115,7 +116,9 @@ async function handleGetQuorum({ services }: RouteContext): Promise<RouteResult<
     return problem(409, message, { reason: "last-controller" });
   }
   const quorum = await readEtcdQuorum(services.host);
-  return quorum.ok ? jsonResponse(200, quorum.value) : toProblemResponse(quorum.error);
+  if (!quorum.ok) return toProblemResponse(quorum.error);
+  const volumes = readVolumePlacement(services.state.meta);
+  return jsonResponse(200, { ...quorum.value, ...(volumes && { volumes }) });
 }
 
 async function handleUploadRestore({
