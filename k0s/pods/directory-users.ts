@@ -8,6 +8,7 @@ import { isAtOrBelow } from "../../lib/core/paths.ts";
 import type { Files, Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { K0S_RUN_DIRECTORY } from "../paths.ts";
+import { isHelperOfOtherVolume } from "../volumes/model.ts";
 import { type MountTableEntry, containsLocation, locatePath, readMountTable } from "./mounts.ts";
 
 /** A container has a directory here from just before it starts until just after it exits. */
@@ -40,9 +41,10 @@ function describeUser(id: string, spec: OciSpec, table: readonly MountTableEntry
     return isInside || isAbove ? [{ isInside, canWrite: !options.includes("ro") && !options.includes("rro") }] : [];
   });
   if (mounts.length === 0) return [];
-  const name = ["sandbox-namespace", "sandbox-name", "container-name"]
-    .map((key) => spec.annotations?.[`io.kubernetes.cri.${key}`] ?? "?")
-    .join("/");
+  const annotation = (key: string): string => spec.annotations?.[`io.kubernetes.cri.${key}`] ?? "?";
+  const [namespace, pod] = [annotation("sandbox-namespace"), annotation("sandbox-name")];
+  if (isHelperOfOtherVolume(namespace, pod, path)) return [];
+  const name = `${namespace}/${pod}/${annotation("container-name")}`;
   const canWrite = mounts.some((mount) => mount.canWrite);
   return [{ id, name, canWrite, mountsOnlyParent: !mounts.some((mount) => mount.isInside) }];
 }

@@ -147,3 +147,17 @@ test.each<[string, (node: TestNode) => unknown]>([
   disturb(node);
   expect(await node.pause(mustNotRun)).toContain(message);
 });
+
+test.each([
+  ["corium-volumes", "helper-create-pvc-2", 0],
+  ["corium-volumes", "helper-delete-pvc-1", 1],
+  ["shop", "helper-create-pvc-2", 1],
+])("the pod %s/%s counts as %d users of the volume pvc-1", async (namespace, pod, count) => {
+  const { fake, host } = createNode();
+  const annotations = { "io.kubernetes.cri.sandbox-namespace": namespace, "io.kubernetes.cri.sandbox-name": pod };
+  fake.put(
+    `${BUNDLES_DIRECTORY}/a/config.json`,
+    JSON.stringify({ mounts: [{ source: "/var/lib/volumes" }], annotations }),
+  );
+  expect(await listDirectoryUsers(host, VOLUME)).toMatchObject({ value: { length: count } });
+});

@@ -10,6 +10,8 @@ export const VOLUMES_STORAGE_CLASS = "corium-local";
 /** This differs from upstream's name, so that a cluster can also run its own local-path-provisioner. */
 export const VOLUMES_PROVISIONER = "corium/local-path";
 
+export const PROVISIONER_NAMESPACE = "corium-volumes";
+
 export interface LocalVolume {
   /** The name of the PersistentVolume. */
   readonly volume: string;
@@ -44,3 +46,9 @@ export function parseVolumeDirectory(path: string): LocalVolume | undefined {
 
 export const formatClaimName = ({ namespace, claim }: Pick<LocalVolume, "namespace" | "claim">): string =>
   `${namespace}/${claim}`;
+
+/** The provisioner's helper pod mounts the parent of all volumes, but changes only the volume in its own name. */
+export function isHelperOfOtherVolume(namespace: string, pod: string, path: string): boolean {
+  const volume = /^helper-(?:pod-)?(?:create|delete)-(pvc-.+)$/.exec(pod)?.[1];
+  return namespace === PROVISIONER_NAMESPACE && volume !== undefined && volume !== parseVolumeDirectory(path)?.volume;
+}

@@ -2,12 +2,11 @@
 import type { Document, ManifestStack } from "../../config/document.ts";
 import { DEFAULT_VOLUME_IMAGES } from "../../config/schema/volumes.ts";
 import { formatPortableYaml } from "../yaml.ts";
-import { VOLUMES_PROVISIONER, VOLUMES_STORAGE_CLASS } from "./model.ts";
+import { PROVISIONER_NAMESPACE as NAMESPACE, VOLUMES_PROVISIONER, VOLUMES_STORAGE_CLASS } from "./model.ts";
 
 /** The name of a stack under `manifests` cannot contain an underscore, so it never collides with this one. */
 export const VOLUMES_STACK = "corium_volumes";
 
-const NAMESPACE = "corium-volumes";
 const NAME = "local-path-provisioner";
 const RBAC_GROUP = "rbac.authorization.k8s.io";
 const READ_VERBS = ["get", "list", "watch"];
