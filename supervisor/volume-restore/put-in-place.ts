@@ -6,7 +6,8 @@
  * - `new`: the complete data. While it exists, the restore has not taken effect.
  * - `old`: the data that is being replaced. It is deleted only when `new` is gone, and is otherwise moved back.
  *
- * A mount point cannot be renamed. It must be empty, holds its own staging directory, and is filled entry by entry.
+ * A mount point cannot be renamed. It must be empty, holds its own staging directory, and is filled entry by entry. A
+ * pod can write there too, so that staging directory counts only while a marker beside the mount point exists.
  */
 import { basename, dirname } from "node:path";
 import type { Document } from "../../config/document.ts";
@@ -28,6 +29,14 @@ type Done = Promise<Result<void, AppError>>;
 export type Download = (directory: string) => Promise<Result<string, AppError>>;
 
 const stagingBeside = (path: string): string => `${dirname(path)}/${STAGING_NAME}/${basename(path)}`;
+
+const stagingInside = (path: string): string => `${path}/${STAGING_NAME}/${STAGING_NAME}`;
+const fillMarker = (path: string): string => `${dirname(path)}/.corium-filling-${basename(path)}`;
+
+async function isBeingFilled({ files }: Host, path: string): Promise<Result<boolean, AppError>> {
+  const marker = await files.stat(fillMarker(path), { noFollow: true });
+  return marker.ok ? ok(marker.value !== null) : marker;
+}
 
 async function runTool(host: Host, argv: readonly string[]): Done {
   const { exitCode, stderr } = await host.exec({ argv, timeoutMs: TOOL_TIMEOUT_MS });
@@ -53,14 +62,17 @@ const isData = (name: string): boolean => name !== "lost+found" && name !== STAG
 export async function hasExistingData(host: Host, target: RestoreTarget): Promise<Result<boolean, AppError>> {
   const beside = await listIfPresent(host, stagingBeside(target.path));
   if (!beside.ok) return beside;
-  const inside = await listIfPresent(host, `${target.path}/${STAGING_NAME}/${STAGING_NAME}`);
+  const isFilling = await isBeingFilled(host, target.path);
+  if (!isFilling.ok) return isFilling;
+  const inside = isFilling.value ? await listIfPresent(host, stagingInside(target.path)) : ok(undefined);
   if (!inside.ok || inside.value?.includes("new") === true) return inside.ok ? ok(false) : inside;
   const names = await listIfPresent(
     host,
     isHalfSwapped(beside.value) ? `${stagingBeside(target.path)}/old` : target.path,
   );
   if (!names.ok) return names;
-  return ok(names.value !== undefined && (!isNamedDirectory(target) || names.value.some(isData)));
+  const counts = (name: string): boolean => isData(name) || (name === STAGING_NAME && !isFilling.value);
+  return ok(names.value !== undefined && (!isNamedDirectory(target) || names.value.some(counts)));
 }
 
 /** Fails unless the target's disk is mounted, nothing is mounted in it, and no pod uses it. */
@@ -181,20 +193,38 @@ async function swap(host: Host, target: RestoreTarget, mayOverwrite: boolean): D
   return unused.ok ? host.files.rename(`${staging}/new`, target.path) : unused;
 }
 
+/** A pod that has run since an interrupted restore could have put a link where the staging directory was. */
+async function checkNoLinks({ files }: Host, target: RestoreTarget, staging: string): Done {
+  for (const path of [dirname(staging), staging, `${staging}/new`]) {
+    const stat = await files.stat(path, { noFollow: true });
+    if (!stat.ok) return stat;
+    if (stat.value !== null && stat.value.kind !== "directory") return existingDataFailure(target);
+  }
+  return ok(undefined);
+}
+
 async function fillMountPoint(host: Host, target: RestoreTarget, download: Download): Done {
-  const staging = `${target.path}/${STAGING_NAME}/${STAGING_NAME}`;
+  const staging = stagingInside(target.path);
+  const free = await checkStillFree(host, target, false);
+  const safe = free.ok ? await checkNoLinks(host, target, staging) : free;
+  const marked = safe.ok ? await host.files.write(fillMarker(target.path), "", { mode: 0o600 }) : safe;
+  if (!marked.ok) return marked;
+  const finish = async (): Done => {
+    const removed = await removeStaging(host, staging);
+    return removed.ok ? host.files.remove(fillMarker(target.path)) : removed;
+  };
   const found = await listIfPresent(host, staging);
   if (!found.ok) return found;
   if (found.value?.includes("new") !== true) {
     const downloadAndCheck: Download = async (directory) => {
       const data = await download(directory);
-      const free = data.ok ? await checkStillFree(host, target, false) : data;
-      return free.ok ? data : free;
+      const stillFree = data.ok ? await checkStillFree(host, target, false) : data;
+      return stillFree.ok ? data : stillFree;
     };
     const cleaned = found.value === undefined ? ok(undefined) : await removeStaging(host, staging);
     const staged = cleaned.ok ? await stage(host, staging, downloadAndCheck) : cleaned;
     if (!staged.ok) {
-      await removeStaging(host, staging);
+      await finish();
       return staged;
     }
   }
@@ -210,5 +240,5 @@ async function fillMountPoint(host: Host, target: RestoreTarget, download: Downl
   // Copying the emptied directory transfers its owner, mode and extended attributes.
   const copied = await runTool(host, ["cp", "-a", "-T", `${staging}/new`, target.path]);
   const flushed = copied.ok ? await flushFilesystem(host, target.path) : copied;
-  return flushed.ok ? removeStaging(host, staging) : flushed;
+  return flushed.ok ? finish() : flushed;
 }

@@ -276,9 +276,9 @@ describe("a node in service", () => {
     await expectAllRestored(node);
   });
 
-  test("gets a missing volume back with its cluster, and creates an empty one only on request", async () => {
+  test("gets a missing volume back with its cluster, whatever a pod wrote into another, and an empty one on request", async () => {
     const node = await createNode();
-    await shell(`rm -r ${PHOTOS}`);
+    await shell(`rm -r ${PHOTOS}; mkdir -p ${DATABASE}/.corium-restore/.corium-restore/new`);
     await expectCctl(node, "restore n3 /n1.age --yes");
     expect([await describeTree(PHOTOS), existsSync(NEVER_COPIED)]).toEqual([TREES.photos, false]);
     expect(await expectCctl(node, `${RESTORE_CLAIM} --empty`, 1)).toContain("only for a claim whose volume is missing");
