@@ -7,10 +7,14 @@ import type { ResticBackupRequest, ResticRepository } from "./model.ts";
  */
 export const RESTIC_RESOURCE_LIMITS = { GOMAXPROCS: "2", GOMEMLIMIT: "150MiB" } as const;
 
-export const resticArgv = ({ location, options }: ResticRepository, args: readonly string[]): readonly string[] => [
+export const resticArgv = (
+  { location, options, isUncached }: ResticRepository,
+  args: readonly string[],
+): readonly string[] => [
   "restic",
   `--repo=${location}`,
   ...options.map((option) => `--option=${option}`),
+  ...(isUncached ? ["--no-cache"] : []),
   ...args,
 ];
 

@@ -108,31 +108,42 @@ export async function restoreSnapshot(
   return restored.ok ? ok(`${target}${path}`) : restored;
 }
 
-/** Deletes snapshots, and the data that no snapshot uses any more. */
-export function forgetSnapshots(
-  host: ExecHost,
-  repository: ResticRepository,
-  ids: readonly string[],
-  { mayRepack }: { readonly mayRepack: boolean } = { mayRepack: true },
-): Outcome {
-  const args = ["forget", "--quiet", "--prune", ...(mayRepack ? [] : [NO_REPACKING]), "--", ...ids];
-  return runRestic(host, repository, args, TRANSFER_TIMEOUT_MS);
+/**
+ * Deletes snapshots, but not their data. restic 0.18 succeeds although it could not delete a snapshot, and with `--prune`
+ * it then deletes that snapshot's data.
+ */
+export async function forgetSnapshots(host: ExecHost, repository: ResticRepository, ids: readonly string[]): Outcome {
+  const forgotten = await runRestic(host, repository, ["forget", "--quiet", "--", ...ids], TRANSFER_TIMEOUT_MS);
+  const left = forgotten.ok ? await listSnapshots(host, repository) : forgotten;
+  if (!left.ok) return left;
+  const expired = new Set(ids);
+  const kept = left.value.find(({ id }) => expired.has(id));
+  if (kept === undefined) return ok(undefined);
+  return fail("tool-failed", `restic failed to delete snapshot ${kept.id.slice(0, 8)}`, {
+    hint: "check that the node may delete files at the destination",
+  });
 }
 
-/** Deletes the files that hold only unused data. This needs almost no free space. */
-export const pruneWithoutRepacking = (host: ExecHost, repository: ResticRepository): Outcome =>
-  runRestic(host, repository, ["prune", "--quiet", NO_REPACKING], TRANSFER_TIMEOUT_MS);
+/** Deletes the data that no snapshot uses. Without repacking, this needs almost no free space. */
+export const pruneRepository = (
+  host: ExecHost,
+  repository: ResticRepository,
+  { mayRepack }: { readonly mayRepack: boolean },
+): Outcome =>
+  runRestic(host, repository, ["prune", "--quiet", ...(mayRepack ? [] : [NO_REPACKING])], TRANSFER_TIMEOUT_MS);
 
 /** Reads and verifies everything in the repository. */
 export const checkRepository = (host: ExecHost, repository: ResticRepository): Outcome =>
   runRestic(host, repository, ["check", "--quiet", "--no-lock", "--read-data"], TRANSFER_TIMEOUT_MS);
 
+/** Lists the locks. A damaged lock file, such as an empty one, is left out, because no running restic has written it. */
 export async function listLocks(host: ExecHost, repository: ResticRepository): Outcome<readonly ResticLock[]> {
   const listed = await callRestic(host, repository, ["list", "--no-lock", "locks"]);
   if (!listed.ok) return listed;
   const locks: ResticLock[] = [];
   for (const id of parseIds(listed.value.stdout)) {
     const printed = await callRestic(host, repository, ["cat", "--no-lock", "lock", id]);
+    if (!printed.ok && printed.error.code === "damaged") continue;
     if (!printed.ok) return printed;
     const lock = parseLock(printed.value.stdout);
     if (lock === undefined) return unexpectedOutput("cat");

@@ -10,6 +10,8 @@ export interface ResticRepository {
   readonly options: readonly string[];
   /** restic accepts S3 credentials and proxy settings only from its environment. */
   readonly env: Readonly<Record<string, string | Secret>>;
+  /** Turns the local cache off. */
+  readonly isUncached?: true;
   /** Kills every call to restic. */
   readonly signal?: AbortSignal;
 }

@@ -4,7 +4,7 @@ import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import { type AppError, appError, fail, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { formatSize } from "../../lib/core/size.ts";
-import { forgetSnapshots, listSnapshots, pruneWithoutRepacking } from "../../restic/calls.ts";
+import { forgetSnapshots, listSnapshots, pruneRepository } from "../../restic/calls.ts";
 import type { ResticSnapshot } from "../../restic/model.ts";
 import { computeMarginBytes } from "../backup/check-space.ts";
 import { isRetentionPaused } from "../node/clock-problem.ts";
@@ -171,6 +171,7 @@ async function deleteExpired(
   const unlocked = await removeStaleLocks(task.host, own);
   if (!unlocked.ok) return unlocked;
   const isFull = errors.includes("backup-room");
-  if (expired.length > 0) return forgetSnapshots(task.host, own.restic, expired, { mayRepack: !isFull });
-  return isFull ? pruneWithoutRepacking(task.host, own.restic) : ok(undefined);
+  if (expired.length === 0 && !isFull) return ok(undefined);
+  const forgotten = expired.length > 0 ? await forgetSnapshots(task.host, own.restic, expired) : ok(undefined);
+  return forgotten.ok ? pruneRepository(task.host, own.restic, { mayRepack: !isFull }) : forgotten;
 }

@@ -1,6 +1,7 @@
 /** Defines the layout of a destination for volume backups, and the tags that say what a snapshot holds. */
 import type { Document } from "../../config/document.ts";
 import { fail } from "../../lib/core/app-error.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host, S3BucketOpener } from "../../lib/core/ports.ts";
 import type { ResticSnapshot } from "../../restic/model.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
@@ -11,7 +12,7 @@ export const RESTIC_WORK_DIRECTORY = "/var/corium/restic";
 
 export interface RepositoryDependencies {
   readonly host: Host;
-  readonly paths: { readonly stateDir: string };
+  readonly paths: Pick<NodePaths, "stateDir" | "runDir">;
   readonly openBucket: S3BucketOpener;
   /** Aborts restic and the requests to a bucket. */
   readonly signal?: AbortSignal;

@@ -1,4 +1,5 @@
 /** Finds and opens the repositories of a cluster's nodes. Nothing here writes to the destination. */
+import { dirname } from "node:path";
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -59,13 +60,27 @@ export async function openRepository(
   return destination.ok ? openRepositoryAt(ports, destination.value, name, password) : destination;
 }
 
+/** restic writes a few pack files of 16 MiB at a time, and its cache grows with the repository. */
+const WORK_SPACE_BYTES = 256 * 1024 * 1024;
+
+async function isNearlyFull({ large }: Host, directory: string): Promise<boolean> {
+  const space = await large.statFilesystem(directory);
+  if (!space.ok) return false;
+  const { availableBytes, sizeBytes, inodes, freeInodes } = space.value;
+  return availableBytes < Math.min(WORK_SPACE_BYTES, sizeBytes / 10) || freeInodes < Math.min(1000, inodes / 10);
+}
+
+/** On a full disk, restic works in RAM and without a cache, because a backup is the first step out of that state. */
 export async function openRepositoryAt(
-  { host: { files }, signal, workDirectory = RESTIC_WORK_DIRECTORY }: RepositoryDependencies,
+  { host, paths, signal, workDirectory = RESTIC_WORK_DIRECTORY }: RepositoryDependencies,
   { location, options, env, trust }: VolumeDestination,
   name: string,
   password: Secret,
 ): Promise<Result<ResticRepository, AppError>> {
-  const [temporary, trustFile] = [`${workDirectory}/tmp`, `${workDirectory}/trust.pem`];
+  const { files } = host;
+  const isFull = await isNearlyFull(host, dirname(workDirectory));
+  const base = isFull ? `${paths.runDir}/restic` : workDirectory;
+  const [temporary, trustFile] = [`${base}/tmp`, `${base}/trust.pem`];
   const created = await files.mkdir(temporary, { mode: 0o700 });
   const written = created.ok && trust !== undefined ? await files.write(trustFile, trust, { mode: 0o600 }) : created;
   if (!written.ok) return written;
@@ -73,6 +88,7 @@ export async function openRepositoryAt(
     location: `${location}/${repositoryDirectoryName(encodeURIComponent(name))}`,
     password,
     options,
+    ...(isFull && { isUncached: true }),
     env: {
       ...env,
       RESTIC_CACHE_DIR: `${workDirectory}/cache`,

@@ -86,10 +86,11 @@ test("starts over after an init that was killed between its key and its config",
   expect(await node.restoreRows("db")).toEqual(["1"]);
 });
 
-test("removes its own stale lock at once, and another machine's only when it has expired", async () => {
+test("removes its own stale lock and an empty one at once, and another machine's only when it has expired", async () => {
   const node = await createNodeWithCopy({ keep: 9 });
   const [repository] = await node.openAll();
   await leaveLock(repository);
+  writeFileSync(`${node.repository}/locks/${"ab".repeat(32)}`, "");
   expect(await node.run()).toBe("ok");
   await leaveLock(repository, "laptop");
   expect(await node.run()).toContain("locked by restic on laptop");
@@ -140,6 +141,30 @@ test("a full destination gives a clear error and keeps the earlier copy", async 
   rmSync(`${node.disk}/other`);
   expect([await node.run(), await node.run("check")]).toEqual(["ok", "ok"]);
   expect(await node.restoreRows("db")).toEqual(["1"]);
+});
+
+test("a backup needs no space on the node's own disk", async () => {
+  const node = await createNodeWithCopy({ keep: 1 });
+  node.write("db", "1");
+  node.write("db", seededBytes(MIB), "filler");
+  execFileSync("mount", ["-o", "remount,size=4m", node.root]);
+  expect(() => writeFileSync(`${node.root}/other`, Buffer.alloc(4 * MIB))).toThrow("ENOSPC");
+  expect(await node.run()).toBe("ok");
+  execFileSync("mount", ["-o", "remount,size=200m", node.root]);
+  expect(await node.restoreRows("db")).toEqual(["1"]);
+});
+
+test("prunes nothing if restic reports success without deleting an expired snapshot", async () => {
+  const node = await createNodeWithCopy({ keep: 1 });
+  node.write("db", "1");
+  const commands: unknown[] = [];
+  node.hooks.restic = (request) => {
+    commands.push(resticCommandOf(request), ...request.argv.filter((word) => word === "--prune"));
+    return resticCommandOf(request) === "forget" ? execReal({ argv: ["true"] }) : undefined;
+  };
+  expect(await node.run()).toContain("restic failed to delete snapshot");
+  expect(commands.join()).not.toContain("prune");
+  expect(await node.restoreRows("db")).toEqual(["1", "0"]);
 });
 
 test("a wrong password or a missing config file is reported, and the repository is left alone", async () => {

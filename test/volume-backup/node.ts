@@ -81,7 +81,8 @@ export function createVolumeNode(settings: NodeSettings = {}, disk: string = mou
     return hooked ?? (isLocalInit ? initQuickly(request, repository.replace("--repo=", "")) : execReal(request));
   };
   const host = { ...real, exec, files: { ...real.files }, large: { ...real.large } };
-  const ports = { host, state, paths: nodePaths(root), openBucket: openS3Bucket, workDirectory: `${root}/work` };
+  const paths = { ...nodePaths(root), runDir: mountTemporaryDisk() };
+  const ports = { host, state, paths, openBucket: openS3Bucket, workDirectory: `${root}/work` };
   const document = () => must(planVolumeTask(state)).document;
   const pathOf = (claim: string): string => `${root}/volumes/pvc-1_shop_${claim}`;
 
