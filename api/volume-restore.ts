@@ -25,6 +25,8 @@ export interface LockedRepository {
   readonly id: string;
   /** An age file in base64, encrypted to `backup.recipients`. */
   readonly encryptedPassword: string;
+  /** The ID of the cluster that the repository belongs to, if that is another one. Ask before sending its password. */
+  readonly otherCluster?: string;
 }
 
 /** Passwords by repository ID. An empty string says that the operator's key does not decrypt that password. */
@@ -50,6 +52,12 @@ export interface VolumeSnapshot {
   readonly isEmpty?: boolean;
   readonly consistency: "live" | "paused";
   readonly clusterId?: string;
+  /** True if another cluster of the same name made the copy. */
+  readonly isOfOtherCluster?: boolean;
+  /** Higher is newer, whatever the dates say. Absent for a copy from before the releases that number them. */
+  readonly sequence?: number;
+  /** True if `at` is in the future by the node's clock. */
+  readonly isFromFuture?: boolean;
 }
 
 export interface VolumeRestoreItem {
@@ -90,6 +98,8 @@ export interface VolumeSnapshotsBody {
 export interface VolumeSnapshotsAnswer extends Omit<VolumeRestorePlan, "items"> {
   /** The good copies that this node and its predecessors have made, newest first. */
   readonly snapshots: readonly VolumeSnapshot[];
+  /** The repositories of other clusters with this name. They are listed too if the request has their passwords. */
+  readonly otherClusters?: readonly LockedRepository[];
 }
 
 /** The request body of `POST /v1/volume-restore`. */

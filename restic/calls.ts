@@ -73,7 +73,7 @@ export async function createSnapshot(
   return ok({ ...summary, skipped });
 }
 
-/** Lists the snapshots, newest first. */
+/** Lists the snapshots by their dates, latest first. */
 export async function listSnapshots(host: ExecHost, repository: ResticRepository): Outcome<readonly ResticSnapshot[]> {
   const result = await callRestic(host, repository, ["snapshots", "--json", "--no-lock"]);
   if (!result.ok) return result;

@@ -14,7 +14,9 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { BACKUP_KEY_FLAG, readBackupKey } from "../cli/backup-key.ts";
 import type { CctlContext } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
 import type { ApiResponse, NodeClient } from "./client.ts";
+import { requireUserConfirmation } from "./confirmation-prompt.ts";
 import { explainTooOld } from "./too-old.ts";
 
 export const VOLUME_DATA_FLAG: FlagSpec = {
@@ -30,7 +32,7 @@ export interface VolumeDataOptions {
 }
 
 const UNLOCK_POLL_MS = 2_000;
-const MAX_UNLOCK_ROUNDS = 3;
+const MAX_UNLOCK_ROUNDS = 4;
 /** Nothing else is sent back, so that a node cannot have cctl decrypt a backup of the cluster for it. */
 const PASSWORD = /^[\w+/=-]{16,128}$/;
 
@@ -55,13 +57,24 @@ export async function decryptPasswords(
   return Object.fromEntries(await Promise.all(locked.map(decrypt)));
 }
 
+async function confirmOtherClusters(
+  context: CctlContext,
+  locked: readonly LockedRepository[],
+): Promise<Result<void, AppError>> {
+  const names = locked.flatMap(({ id, otherCluster }) => (otherCluster ? `${id} of cluster ${otherCluster}` : []));
+  if (names.length === 0) return ok(undefined);
+  context.io.err(`this cluster has no such snapshot; it may be in ${escapeControlChars(names.join(", "))}\n`);
+  return requireUserConfirmation(context, "Give this node the passwords of those other clusters' repositories");
+}
+
 /** Repeats a request until the node has all the passwords that it asks for, and returns those with the response. */
 export async function sendWithPasswords<Json extends Pick<VolumeRestorePlan, "locked">>(
   context: CctlContext,
   { readKey }: VolumeDataOptions,
   send: (passwords: RepositoryPasswords) => Promise<Result<ApiResponse<Json>, AppError>>,
+  known: RepositoryPasswords = {},
 ): Promise<Result<ApiResponse<Json> & { readonly passwords: RepositoryPasswords }, AppError>> {
-  let passwords: RepositoryPasswords = {};
+  let passwords = known;
   for (let round = 0; round < MAX_UNLOCK_ROUNDS; round += 1) {
     const response = await send(passwords);
     if (!response.ok)
@@ -72,7 +85,8 @@ export async function sendWithPasswords<Json extends Pick<VolumeRestorePlan, "lo
       );
     const { locked } = response.value.json;
     if (locked.length === 0) return ok({ ...response.value, passwords });
-    const key = await readKey(context);
+    const agreed = await confirmOtherClusters(context, locked);
+    const key = agreed.ok ? await readKey(context) : agreed;
     if (!key.ok) return key;
     passwords = { ...passwords, ...(await decryptPasswords(locked, key.value)) };
   }

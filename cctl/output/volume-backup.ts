@@ -37,6 +37,7 @@ export function formatVolumeList(status: VolumeBackupAnswer, nowMs: number): str
     problem,
     ...(status.missing ?? []).map((each) => each.problem),
     ...failures.filter((failure) => problem?.includes(failure) !== true),
+    ...volumes.flatMap(({ name, warnings = [] }) => warnings.map((warning) => `warning: ${name}: ${warning}`)),
   ];
   const table = volumes.length === 0 && problem !== undefined ? "" : formatVolumeTable(status, nowMs);
   return table + notes.map((note) => (note ? `${escapeControlChars(note)}\n` : "")).join("");
@@ -55,7 +56,9 @@ export function formatVolumeBackupStatus(status: VolumeBackupStatus | undefined)
   const uncopied = status.volumes.flatMap(({ name, good, isEmpty }) =>
     good ? [] : isEmpty ? `${name} (empty)` : name,
   );
+  const warned = status.volumes.flatMap(({ name, warnings }) => (warnings ? name : []));
   const parts = [
+    warned.length > 0 && `\`cctl volume list\` has warnings about ${listNames(warned)}`,
     uncopied.length > 0 && `no backup of ${listNames(uncopied)}`,
     copied.length > 0 && `last backup of ${listNames(copied)}`,
   ];

@@ -1,27 +1,32 @@
 /** Backs up all of a node's volumes and named directories, records their copies, and deletes the expired ones. */
-import type { BackedUpVolume, VolumeCopy } from "../../api/volume-backup.ts";
+import type { BackedUpVolume } from "../../api/volume-backup.ts";
 import { computeClusterId } from "../../lib/archive/cluster-id.ts";
-import { type AppError, appError, fail, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
+import { type AppError, appError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { forgetSnapshots, listSnapshots, pruneRepository } from "../../restic/calls.ts";
-import type { ResticSnapshot } from "../../restic/model.ts";
+import { readVolumeRestoreRecord } from "../../state/volume-restore.ts";
 import { computeMarginBytes } from "../backup/check-space.ts";
 import { isRetentionPaused } from "../node/clock-problem.ts";
 import { readClusterCa } from "../node/cluster-ca.ts";
-import { type CopyOutcome, copySource } from "./copy-source.ts";
+import { copySource } from "./copy-source.ts";
 import { runGuarded } from "./guard.ts";
-import { repositoryDirectoryName, selectGoodCopies, sourceTag, type VolumeTask } from "./model.ts";
+import { type GoodCopy, type OrderedSnapshot, selectGoodCopies, sourceTag, type VolumeTask } from "./model.ts";
+import { buildOrderTags, orderSnapshots, readFutureLimitMs } from "./order.ts";
 import { type OwnRepository, prepareOwnRepository, removeStaleLocks } from "./own-repository.ts";
 import { readVolumeBackupRecord, updateVolumeBackupRecord } from "./records.ts";
-import { selectEarlierEmptySnapshots, selectExpiredSnapshots, sortRunFirst } from "./retention.ts";
+import { type CopyAttempt, describeAttempt } from "./report.ts";
+import { selectEarlierEmptySnapshots, selectExpiredSnapshots } from "./retention.ts";
+import { takeRunNumber } from "./sequence.ts";
 import { type BackupSource, checkSourcePath, listBackupSources } from "./sources.ts";
 
 /** A container that starts during a pause spoils the copy, which is likely soon after a boot or a rollout. */
 const RETRY_DELAY_MS = 20_000;
 
-interface Attempt extends BackupSource {
-  readonly result: Result<CopyOutcome, AppError>;
+interface Run {
+  readonly tags: readonly string[];
+  /** The good copies from before the run, newest first. */
+  readonly earlier: readonly GoodCopy[];
 }
 
 const runTagOf = ({ id }: VolumeTask): string => `run=${id.slice(-12)}`;
@@ -34,14 +39,16 @@ export async function backUpVolumes(task: VolumeTask): Promise<Result<string, Ap
     return error === undefined ? ok("this node has no volumes to back up") : err(error);
   const own = await prepareOwnRepository(task);
   if (!own.ok) return own;
-  const attempts = await copyAll(task, own.value, sources);
+  const run = await startRun(task, own.value);
+  const attempts = run.ok ? await copyAll(task, own.value, sources, run.value) : run;
   if (!attempts.ok) return attempts;
-  const snapshots = await listSnapshots(host, own.value.restic);
+  const snapshots = await listInOrder(task, own.value);
   if (!snapshots.ok) return snapshots;
   const volumes = attempts.value.map((attempt) => describeAttempt(attempt, snapshots.value, runTagOf(task)));
   const { volumes: earlier = [], damage } = readVolumeBackupRecord(state, location);
   const unlisted = error === undefined ? [] : earlier.filter(({ name, path }) => name !== path);
   updateVolumeBackupRecord(state, location, { volumes: [...unlisted, ...volumes] });
+  reportNewWarnings(task, earlier, volumes);
   // New snapshots reuse stored data, so in a damaged repository an older one may be the only one that is intact.
   if (damage !== undefined) return fail("damaged", `the new copies may be unusable: ${damage}`);
   const pruned = await deleteExpired(task, own.value, attempts.value, snapshots.value);
@@ -60,20 +67,55 @@ export async function backUpVolumes(task: VolumeTask): Promise<Result<string, Ap
   return ok(`copied ${volumes.length - empty.length} of ${volumes.length} volumes to ${location}${skipped}`);
 }
 
+async function listInOrder(
+  { host }: VolumeTask,
+  own: OwnRepository,
+): Promise<Result<readonly OrderedSnapshot[], AppError>> {
+  const snapshots = await listSnapshots(host, own.restic);
+  return snapshots.ok ? ok(orderSnapshots(snapshots.value, await readFutureLimitMs(host))) : snapshots;
+}
+
+async function startRun(task: VolumeTask, own: OwnRepository): Promise<Result<Run, AppError>> {
+  const existing = await listInOrder(task, own);
+  if (!existing.ok) return existing;
+  const authority = await readClusterCa(task.host, task.document.role);
+  const clusterId = authority ? computeClusterId(authority) : undefined;
+  // Somebody who moves the repositories may leave the files with their numbers behind.
+  const restored = (readVolumeRestoreRecord(task.state.meta)?.items ?? []).map(({ snapshot }) => snapshot);
+  const known = [existing.value[0], ...restored].map((each) => each?.sequence ?? 0);
+  const sequence = await takeRunNumber(own.destination, own.name, { clusterId, known });
+  if (!sequence.ok) return sequence;
+  const tags = [runTagOf(task), ...buildOrderTags(sequence.value, existing.value)];
+  return ok({ tags: clusterId ? [...tags, `cluster=${clusterId}`] : tags, earlier: selectGoodCopies(existing.value) });
+}
+
+/** A warning's numbers change from run to run, so only a volume with more warnings than before causes events. */
+function reportNewWarnings(
+  { host, state }: VolumeTask,
+  earlier: readonly BackedUpVolume[],
+  volumes: readonly BackedUpVolume[],
+): void {
+  const counts = new Map(earlier.map(({ path, warnings = [] }) => [path, warnings.length]));
+  for (const { name, path, warnings = [] } of volumes) {
+    if (warnings.length <= (counts.get(path) ?? 0)) continue;
+    const message = `${name}: ${warnings.join("; ")}`;
+    state.events.add({ atMs: host.clock.nowMs(), kind: "volume-backup", severity: "warning", message });
+  }
+}
+
 async function copyAll(
   task: VolumeTask,
   own: OwnRepository,
   sources: readonly BackupSource[],
-): Promise<Result<readonly Attempt[], AppError>> {
+  run: Run,
+): Promise<Result<readonly CopyAttempt[], AppError>> {
   const { host } = task;
-  const authority = await readClusterCa(host, task.document.role);
-  const tags = [runTagOf(task), ...(authority ? [`cluster=${computeClusterId(authority)}`] : [])];
-  const attempts: Attempt[] = [];
+  const attempts: CopyAttempt[] = [];
   for (const source of sources) {
-    let result = await copyOne(task, own, source, tags);
+    let result = await copyOne(task, own, source, run);
     if (!result.ok && result.error.code === "containerd") {
       await host.clock.sleep(RETRY_DELAY_MS, task.signal);
-      result = await copyOne(task, own, source, tags);
+      result = await copyOne(task, own, source, run);
     }
     if (!result.ok && (task.signal.aborted || hasErrorCode(result.error, "unreachable", "locked", "wrong-key")))
       return result;
@@ -89,16 +131,14 @@ async function copyOne(
   task: VolumeTask,
   own: OwnRepository,
   { source, path }: BackupSource,
-  tags: readonly string[],
-): Promise<Attempt["result"]> {
+  { tags, earlier }: Run,
+): Promise<CopyAttempt["result"]> {
   const { host, document, settings } = task;
   const unlocked = await removeStaleLocks(host, own);
   if (!unlocked.ok) return unlocked;
-  const good = readVolumeBackupRecord(task.state, task.location).volumes?.find((each) => each.path === path)?.good;
-  const parent = settings.consistency === "paused" ? await findPausedParent(own, good) : ok(undefined);
-  if (!parent.ok) return parent;
+  const good = earlier.find((each) => each.tags.includes(sourceTag(source)));
   const request = {
-    parent: parent.value,
+    parent: settings.consistency === "paused" ? findPausedParent(good) : undefined,
     recordsEmpty: good === undefined,
     source,
     path,
@@ -116,14 +156,8 @@ async function copyOne(
 }
 
 /** Any snapshot but a good paused one may hold a file that then changed through mmap without getting new times. */
-async function findPausedParent(
-  own: OwnRepository,
-  good: VolumeCopy | undefined,
-): Promise<Result<string | null, AppError>> {
-  if (good?.consistency !== "paused") return ok(null);
-  const files = await own.destination.list(`${repositoryDirectoryName(own.name)}/snapshots/${good.snapshot}`);
-  return files.ok ? ok(files.value.length > 0 ? good.snapshot : null) : files;
-}
+const findPausedParent = (good: GoodCopy | undefined): string | null =>
+  good?.consistency === "paused" ? good.id : null;
 
 /** A local destination may share its filesystem with applications or the datastore, so a copy must not fill it. */
 async function findSpaceShortage({ host, location }: VolumeTask): Promise<AppError | undefined> {
@@ -137,32 +171,16 @@ async function findSpaceShortage({ host, location }: VolumeTask): Promise<AppErr
   });
 }
 
-/** Takes the last good copy from the repository's own listing, so that the status shows what a restore would find. */
-function describeAttempt(
-  { name, path, source, result }: Attempt,
-  snapshots: readonly ResticSnapshot[],
-  runTag: string,
-): BackedUpVolume {
-  const own = snapshots.filter(({ tags }) => tags.includes(sourceTag(source)));
-  const [copy] = selectGoodCopies(sortRunFirst(own, runTag));
-  const good = copy && { snapshot: copy.id, at: copy.at, sizeBytes: copy.sizeBytes, consistency: copy.consistency };
-  const volume = { name, path, ...(good && { good }) };
-  if (!result.ok) return { ...volume, problem: formatErrorOnOneLine(result.error) };
-  if (result.value.isEmpty) return { ...volume, isEmpty: true };
-  if (copy?.tags.includes(runTag) !== true) return { ...volume, problem: "restic failed to tag the snapshot as good" };
-  return { ...volume, pausedMs: result.value.pausedMs };
-}
-
 /** The copies of a volume that is empty or gone are never deleted, because they may be all that is left of it. */
 async function deleteExpired(
   task: VolumeTask,
   own: OwnRepository,
-  attempts: readonly Attempt[],
-  snapshots: readonly ResticSnapshot[],
+  attempts: readonly CopyAttempt[],
+  snapshots: readonly OrderedSnapshot[],
 ): Promise<Result<void, AppError>> {
   const errors = attempts.flatMap(({ result }) => (result.ok ? [] : [result.error.code]));
   if (errors.includes("damaged") || (await isRetentionPaused(task))) return ok(undefined);
-  const policy = { keep: task.settings.keep, runTag: runTagOf(task), nowMs: task.host.clock.nowMs() };
+  const policy = { keep: task.settings.keep, runTag: runTagOf(task) };
   const expired = attempts.flatMap(({ source, result }) => {
     if (result.ok && result.value.isEmpty) return selectEarlierEmptySnapshots(snapshots, source, policy.runTag);
     const isGone = !result.ok && hasErrorCode(result.error, "backup-folder", "not-mounted");

@@ -62,8 +62,17 @@ export interface CopySource {
 
 export type CopyConsistency = "live" | "paused";
 
+export interface SnapshotOrder {
+  readonly at: string;
+  /** Higher is newer. An unnumbered snapshot that was made after run N has N + 0.5. */
+  readonly sequence?: number;
+  readonly isFromFuture?: boolean;
+}
+
+export type OrderedSnapshot = ResticSnapshot & SnapshotOrder;
+
 /** A snapshot that is known to be complete. */
-export interface GoodCopy extends ResticSnapshot {
+export interface GoodCopy extends OrderedSnapshot {
   readonly source: CopySource;
   readonly consistency: CopyConsistency;
   readonly sizeBytes: number;
@@ -82,7 +91,7 @@ export const goodCopyTags = (consistency: CopyConsistency, sizeBytes: number): r
   `bytes=${sizeBytes}`,
 ];
 
-const findTagValue = ({ tags }: ResticSnapshot, key: string): string | undefined =>
+export const findTagValue = ({ tags }: ResticSnapshot, key: string): string | undefined =>
   tags.find((tag) => tag.startsWith(`${key}=`))?.slice(key.length + 1);
 
 function parseSource(snapshot: ResticSnapshot): CopySource | undefined {
@@ -94,7 +103,7 @@ function parseSource(snapshot: ResticSnapshot): CopySource | undefined {
 /** This tag marks the snapshot of a source that has had no files so far. It holds the subdirectories and their owners. */
 export const EMPTY_TAG = "empty";
 
-function parseCopy(snapshot: ResticSnapshot): readonly GoodCopy[] {
+function parseCopy(snapshot: OrderedSnapshot): readonly GoodCopy[] {
   const [source, clusterId] = [parseSource(snapshot), findTagValue(snapshot, "cluster")];
   if (source === undefined) return [];
   const consistency = findTagValue(snapshot, "consistency") === "paused" ? "paused" : "live";
@@ -103,14 +112,14 @@ function parseCopy(snapshot: ResticSnapshot): readonly GoodCopy[] {
 }
 
 /** Returns the snapshots that may be restored, in the given order. */
-export const selectGoodCopies = (snapshots: readonly ResticSnapshot[]): readonly GoodCopy[] =>
+export const selectGoodCopies = (snapshots: readonly OrderedSnapshot[]): readonly GoodCopy[] =>
   snapshots.filter(({ tags }) => tags.includes("good")).flatMap(parseCopy);
 
 /**
  * Returns the snapshots of empty sources, from a list that is sorted newest first. Any later snapshot cancels one, because
  * the source may have data by then. A restore may use them only if no repository has a good copy.
  */
-export const selectEmptyCopies = (snapshots: readonly ResticSnapshot[]): readonly GoodCopy[] =>
+export const selectEmptyCopies = (snapshots: readonly OrderedSnapshot[]): readonly GoodCopy[] =>
   snapshots
     .filter(({ tags }) => tags.includes(EMPTY_TAG))
     .flatMap(parseCopy)

@@ -5,18 +5,16 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import { listSnapshots } from "../../restic/calls.ts";
 import type { ResticRepository } from "../../restic/model.ts";
 import { openVolumeDestination, type VolumeDestination } from "./destination.ts";
 import {
-  type GoodCopy,
   PASSWORD_FILE_PREFIX,
   parsePasswordFileName,
   type RepositoryDependencies,
   repositoryDirectoryName,
   RESTIC_WORK_DIRECTORY,
-  selectGoodCopies,
 } from "./model.ts";
+import { readRepositoryInfos, type RepositoryInfo } from "./sequence.ts";
 
 export interface StoredRepository {
   /** `NODE-SUFFIX`. */
@@ -24,6 +22,7 @@ export interface StoredRepository {
   readonly node: string;
   /** An age file that holds the password as text, without a newline. */
   readonly encryptedPassword: Uint8Array;
+  readonly info: RepositoryInfo | undefined;
 }
 
 /** Lists the cluster's repositories that have snapshots, including those of machines that no longer exist. */
@@ -35,6 +34,8 @@ export async function listRepositories(
   if (!destination.ok) return destination;
   const files = await destination.value.list(PASSWORD_FILE_PREFIX);
   if (!files.ok) return files;
+  const infos = await readRepositoryInfos(destination.value);
+  if (!infos.ok) return infos;
   const repositories: StoredRepository[] = [];
   for (const file of files.value) {
     const parsed = parsePasswordFileName(file);
@@ -44,7 +45,7 @@ export async function listRepositories(
     if (snapshots.value.length === 0) continue;
     const content = await destination.value.read(file);
     if (!content.ok) return content;
-    repositories.push({ ...parsed, encryptedPassword: content.value });
+    repositories.push({ ...parsed, encryptedPassword: content.value, info: infos.value.get(parsed.name) });
   }
   return ok(repositories);
 }
@@ -98,13 +99,4 @@ export async function openRepositoryAt(
     },
     ...(signal && { signal }),
   });
-}
-
-/** Lists the snapshots that may be restored, newest first. */
-export async function listGoodCopies(
-  host: Pick<Host, "exec">,
-  repository: ResticRepository,
-): Promise<Result<readonly GoodCopy[], AppError>> {
-  const snapshots = await listSnapshots(host, repository);
-  return snapshots.ok ? ok(selectGoodCopies(snapshots.value)) : snapshots;
 }

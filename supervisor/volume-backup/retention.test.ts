@@ -2,16 +2,13 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import type { ResticSnapshot } from "../../restic/model.ts";
 import { selectGoodCopies, sourceTag } from "./model.ts";
+import { orderSnapshots } from "./order.ts";
 import { selectExpiredSnapshots } from "./retention.ts";
 
 const toSnapshots = (tags: readonly (readonly string[])[]): readonly ResticSnapshot[] =>
   tags.map((each, index) => ({ id: String(index), at: "", path: "/srv/a", tags: each }));
 const expire = (snapshots: readonly ResticSnapshot[], keep: number): readonly string[] =>
-  selectExpiredSnapshots(
-    snapshots,
-    { kind: "volume", name: "a" },
-    { keep, runTag: "run=now", nowMs: Date.UTC(2026, 5, 1) },
-  );
+  selectExpiredSnapshots(snapshots, { kind: "volume", name: "a" }, { keep, runTag: "run=now" });
 
 test("keeps the newest good copies, and every snapshot of another source", () => {
   fc.assert(
@@ -25,15 +22,20 @@ test("keeps the newest good copies, and every snapshot of another source", () =>
   );
 });
 
-test("keeps this run's copy although the clock was set back", () => {
-  const good = ["volume=a", "good"];
-  expect(expire(toSnapshots([good, [...good, "run=now"]]), 1)).toEqual(["0"]);
+test("keeps an unnumbered copy from the future until enough numbered ones follow it", () => {
+  const dated = (at: string, ...tags: string[]) => ({ id: at, at, path: "/", tags: ["volume=a", "good", ...tags] });
+  const old = ["2036-01-01", "2026-01-03", "2026-01-02", "2026-01-01"].map((at) => dated(at));
+  const numbered = [1, 2].map((run) => dated(`2010-01-0${run}`, `sequence=${run}`, "after=2036-01-01"));
+  const expireDated = (all: readonly ResticSnapshot[]) => expire(orderSnapshots(all, Date.UTC(2026, 5)), 2);
+  expect(expireDated(old)).toEqual(["2026-01-01"]);
+  expect(expireDated([...old, ...numbered]).toSorted()).toEqual(old.map(({ id }) => id).toSorted());
 });
 
-test("neither deletes nor counts copies that are dated in the future", () => {
-  const times = ["2036-01-02", "2036-01-01", "2026-01-03", "2026-01-02", "2026-01-01"];
-  const snapshots = times.map((at) => ({ id: at, at, path: "/srv/a", tags: ["volume=a", "good"] }));
-  expect(expire(snapshots, 2)).toEqual(["2026-01-01"]);
+test("keeps the last copy before each sharp drop in size, until the volume has grown again", () => {
+  const expireSizes = (...sizes: number[]) =>
+    expire(toSnapshots(sizes.map((mib) => ["volume=a", "good", `bytes=${mib * 2 ** 20}`])), 1);
+  expect(expireSizes(0, 10, 10, 1000, 900)).toEqual(["2", "4"]);
+  expect(expireSizes(500, 0, 1000)).toEqual(["1", "2"]);
 });
 
 test("a tag holds any directory name, without the commas and spaces that restic would change", () => {

@@ -1,37 +1,54 @@
-import type { ResticSnapshot } from "../../restic/model.ts";
-import { type CopySource, EMPTY_TAG, selectGoodCopies, sourceTag } from "./model.ts";
+/** Selects the snapshots to delete. This file is pure, and its lists are sorted newest first (order.ts). */
+import {
+  type CopySource,
+  EMPTY_TAG,
+  type GoodCopy,
+  type OrderedSnapshot,
+  selectGoodCopies,
+  sourceTag,
+} from "./model.ts";
 
-/**
- * Selects the snapshots of one source to delete, from a list that is sorted newest first. The snapshots with `runTag`
- * count as the newest, even if the clock was set back. Any other snapshot that is dated after `nowMs` is neither counted
- * nor selected, because it or this run has a wrong time and their order is unknown.
- */
+const SHRINK_FACTOR = 4;
+/** A few small files change their size by any factor all the time. */
+const MIN_LARGE_BYTES = 64 * 1024;
+
+export const isMuchLarger = (sizeBytes: number, otherBytes: number): boolean =>
+  sizeBytes >= MIN_LARGE_BYTES && sizeBytes > SHRINK_FACTOR * otherBytes;
+
+/** Selects the last copy before each sharp drop in size that the volume has not recovered from. */
+export function selectLastLargeCopies(copies: readonly GoodCopy[]): readonly GoodCopy[] {
+  let newerBytes = copies[0]?.sizeBytes ?? 0;
+  return copies.filter(({ sizeBytes }) => {
+    const isLarge = isMuchLarger(sizeBytes, newerBytes);
+    newerBytes = Math.max(newerBytes, sizeBytes);
+    return isLarge;
+  });
+}
+
+/** Selects the snapshots of one source to delete. */
 export function selectExpiredSnapshots(
-  snapshots: readonly ResticSnapshot[],
+  snapshots: readonly OrderedSnapshot[],
   source: CopySource,
-  { keep, runTag, nowMs }: { readonly keep: number; readonly runTag: string; readonly nowMs: number },
+  { keep, runTag }: { readonly keep: number; readonly runTag: string },
 ): readonly string[] {
-  const isFromTheFuture = ({ at, tags }: ResticSnapshot): boolean => Date.parse(at) > nowMs && !tags.includes(runTag);
-  const own = sortRunFirst(snapshots, runTag).filter(
-    (each) => each.tags.includes(sourceTag(source)) && !isFromTheFuture(each),
-  );
-  const good = selectGoodCopies(own).slice(0, keep);
+  const own = snapshots.filter(({ tags }) => tags.includes(sourceTag(source)));
+  const good = selectGoodCopies(own);
+  const newest = good.slice(0, keep);
+  // An unnumbered copy with a future date may be newer than any other of its rank.
+  const unplaced = good.filter(({ isFromFuture, sequence }) => isFromFuture && sequence === newest.at(-1)?.sequence);
   // After a failure, the newest snapshot spares the next attempt from transferring its data again.
   const unfinished =
     good[0]?.tags.includes(runTag) === true ? [] : own.slice(0, 1).filter(({ tags }) => !tags.includes(EMPTY_TAG));
-  const kept = new Set([...good, ...unfinished].map(({ id }) => id));
+  const kept = new Set([...newest, ...unplaced, ...selectLastLargeCopies(good), ...unfinished].map(({ id }) => id));
   return own.map(({ id }) => id).filter((id) => !kept.has(id));
 }
 
 /** Selects the snapshots with which earlier runs recorded that the source was empty. */
 export const selectEarlierEmptySnapshots = (
-  snapshots: readonly ResticSnapshot[],
+  snapshots: readonly OrderedSnapshot[],
   source: CopySource,
   runTag: string,
 ): readonly string[] =>
   snapshots
     .filter(({ tags }) => tags.includes(sourceTag(source)) && tags.includes(EMPTY_TAG) && !tags.includes(runTag))
     .map(({ id }) => id);
-
-export const sortRunFirst = (snapshots: readonly ResticSnapshot[], runTag: string): readonly ResticSnapshot[] =>
-  snapshots.toSorted((a, b) => Number(b.tags.includes(runTag)) - Number(a.tags.includes(runTag)));

@@ -9,16 +9,18 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { listSnapshots, restoreSnapshot } from "../../restic/calls.ts";
-import type { ResticSnapshot } from "../../restic/model.ts";
 import {
   EMPTY_TAG,
   type GoodCopy,
+  type OrderedSnapshot,
   type RepositoryDependencies,
   selectEmptyCopies,
   selectGoodCopies,
 } from "../volume-backup/model.ts";
+import { compareNewestFirst, orderSnapshots, readFutureLimitMs } from "../volume-backup/order.ts";
 import { type StoredRepository, listRepositories, openRepository } from "../volume-backup/repositories.ts";
 import type { Download } from "./put-in-place.ts";
+import { type UnreadableRepository, isOfCluster } from "./select.ts";
 
 export interface CopyAccess {
   readonly document: Document;
@@ -30,12 +32,14 @@ export interface CopyAccess {
 export interface Catalog {
   /** The repositories whose passwords are missing. Nothing is opened until this is empty. */
   readonly locked: readonly LockedRepository[];
+  /** The repositories of other clusters that were not opened, because the request did not bring their passwords. */
+  readonly otherClusters: readonly LockedRepository[];
   /** Newest first. */
   readonly snapshots: readonly VolumeSnapshot[];
-  readonly unreadable: readonly { readonly node: string; readonly error: AppError }[];
+  readonly unreadable: readonly UnreadableRepository[];
 }
 
-export const EMPTY_CATALOG: Catalog = { locked: [], snapshots: [], unreadable: [] };
+export const EMPTY_CATALOG: Catalog = { locked: [], otherClusters: [], snapshots: [], unreadable: [] };
 
 const toSourceDocument = ({ document, cluster }: CopyAccess): Document => ({
   ...document,
@@ -53,33 +57,51 @@ function open(ports: RepositoryDependencies, access: CopyAccess, name: string): 
 export async function readCatalog(
   ports: RepositoryDependencies,
   access: CopyAccess,
+  clusterId: string | undefined,
   includesNode: (node: string) => boolean,
 ): Promise<Result<Catalog, AppError>> {
   const listed = await listRepositories(ports, toSourceDocument(access));
   if (!listed.ok) return fail("volume-restore", "failed to read the backup destination", { cause: listed.error });
   const repositories = listed.value.filter(({ node }) => includesNode(node.toLowerCase()));
-  const locked = repositories
-    .filter(({ name }) => !Object.hasOwn(access.passwords, name))
-    .map(({ name, encryptedPassword }) => ({ id: name, encryptedPassword: encryptedPassword.toBase64() }));
+  const hasPassword = ({ name }: StoredRepository): boolean => Object.hasOwn(access.passwords, name);
+  const findOtherCluster = ({ info = { sequence: 0 } }: StoredRepository): string | undefined =>
+    isOfCluster(info, clusterId) ? undefined : info.clusterId;
+  const closed = repositories
+    .filter((stored) => !hasPassword(stored))
+    .map((stored): LockedRepository => {
+      const otherCluster = findOtherCluster(stored);
+      const encryptedPassword = stored.encryptedPassword.toBase64();
+      return { id: stored.name, encryptedPassword, ...(otherCluster && { otherCluster }) };
+    });
+  const locked = closed.filter(({ otherCluster }) => otherCluster === undefined);
   if (locked.length > 0) return ok({ ...EMPTY_CATALOG, locked });
+  const futureLimitMs = await readFutureLimitMs(ports.host);
   const snapshots: VolumeSnapshot[] = [];
-  const unreadable: Catalog["unreadable"][number][] = [];
-  for (const stored of repositories) {
+  const unreadable: UnreadableRepository[] = [];
+  for (const stored of repositories.filter(hasPassword)) {
+    const lastSequence = stored.info?.sequence ?? 0;
     const repository = await open(ports, access, stored.name);
-    const copies = repository.ok ? await listSnapshots(ports.host, repository.value) : repository;
-    if (copies.ok) snapshots.push(...selectCopies(copies.value).flatMap((copy) => toSnapshot(stored, copy) ?? []));
-    else {
-      const error = appError("volume-restore", `failed to read repository ${stored.name}`, { cause: copies.error });
-      unreadable.push({ node: stored.node.toLowerCase(), error });
+    const all = repository.ok ? await listSnapshots(ports.host, repository.value) : repository;
+    if (all.ok) {
+      const copies = selectCopies(orderSnapshots(all.value, futureLimitMs, lastSequence));
+      snapshots.push(...copies.flatMap((copy) => toSnapshot(stored, copy, clusterId) ?? []));
+    } else {
+      const error = appError("volume-restore", `failed to read repository ${stored.name}`, { cause: all.error });
+      const isOfOtherCluster = findOtherCluster(stored) !== undefined;
+      unreadable.push({ node: stored.node.toLowerCase(), error, lastSequence, isOfOtherCluster });
     }
   }
-  return ok({ locked, snapshots: snapshots.sort((a, b) => b.at.localeCompare(a.at)), unreadable });
+  return ok({ locked, otherClusters: closed, snapshots: snapshots.sort(compareNewestFirst), unreadable });
 }
 
-const selectCopies = (all: readonly ResticSnapshot[]) => [...selectGoodCopies(all), ...selectEmptyCopies(all)];
+const selectCopies = (all: readonly OrderedSnapshot[]) => [...selectGoodCopies(all), ...selectEmptyCopies(all)];
 
-function toSnapshot(stored: StoredRepository, copy: GoodCopy): VolumeSnapshot | undefined {
-  const { id, at, path, source, sizeBytes, consistency, clusterId } = copy;
+function toSnapshot(
+  stored: StoredRepository,
+  copy: GoodCopy,
+  ownCluster: string | undefined,
+): VolumeSnapshot | undefined {
+  const { id, at, path, source, sizeBytes, consistency, clusterId, sequence, isFromFuture } = copy;
   const volume = parseVolumeDirectory(source.name);
   const name = source.kind === "directory" ? source.name : volume && formatClaimName(volume);
   if (name === undefined) return undefined;
@@ -92,6 +114,9 @@ function toSnapshot(stored: StoredRepository, copy: GoodCopy): VolumeSnapshot | 
     sizeBytes,
     consistency,
     ...origin,
+    ...(sequence && { sequence }),
+    ...(isFromFuture && { isFromFuture }),
+    ...(!isOfCluster(copy, ownCluster) && { isOfOtherCluster: true }),
     ...(copy.tags.includes(EMPTY_TAG) && { isEmpty: true }),
   };
 }

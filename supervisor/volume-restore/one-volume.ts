@@ -9,6 +9,7 @@ import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { readPredecessorNames, readVolumeRestoreRecord } from "../../state/volume-restore.ts";
 import type { RepositoryDependencies } from "../volume-backup/model.ts";
+import { readRepositoryIdentity } from "../volume-backup/records.ts";
 import { type Catalog, readCatalog } from "./catalog.ts";
 import { STAGING_NAME, checkTargetWritable, hasExistingData, listIfPresent } from "./put-in-place.ts";
 import {
@@ -16,7 +17,9 @@ import {
   isNamedDirectory,
   isOfCluster,
   isSnapshotOf,
+  listDoubtsAboutCopy,
   listNamedDirectories,
+  mayHoldNewerCopy,
   toVolumeTarget,
 } from "./select.ts";
 
@@ -30,10 +33,12 @@ const LIST_HINT = "list the copies with `cctl volume snapshots NODE`";
 export function readOwnCatalog(
   ports: Ports,
   document: Document,
-  passwords: RestoreVolumeBody["passwords"],
+  { passwords, clusterId }: Pick<OneVolumeRequest, "passwords" | "clusterId">,
 ): Promise<Result<Catalog, AppError>> {
   const nodes = [ports.state.baseline.get()?.hostname.toLowerCase(), ...readPredecessorNames(ports.state.meta)];
-  return readCatalog(ports, { document, cluster: document.cluster.name, passwords }, (node) => nodes.includes(node));
+  return readCatalog(ports, { document, cluster: document.cluster.name, passwords }, clusterId, (node) =>
+    nodes.includes(node),
+  );
 }
 
 /** Lists the named directories and the volumes, including one that an interrupted restore has moved aside. */
@@ -81,28 +86,55 @@ async function findTarget(ports: Ports, document: Document, wanted: string): Pro
   );
 }
 
-function chooseSnapshot(
-  { snapshots, unreadable: [unreadable] }: Catalog,
-  { name }: RestoreTarget,
-  { snapshot: id, clusterId }: OneVolumeRequest,
-): Result<VolumeSnapshot, AppError> {
-  const copies = snapshots.filter((each) => each.name === name);
-  const [chosen, other] = id === undefined ? [] : copies.filter((each) => each.id.startsWith(id));
+/** An ID may name a copy of any claim, machine or cluster. */
+function findNamedSnapshot({ snapshots, unreadable }: Catalog, id: string): Result<VolumeSnapshot, AppError> {
+  const [chosen, other] = snapshots.filter((each) => each.id.startsWith(id));
   if (other !== undefined) return fail("no-backup", `several snapshots start with ${id}`, { hint: LIST_HINT });
   if (chosen !== undefined) return ok(chosen);
-  if (unreadable !== undefined && copies.length === 0) return err(unreadable.error);
-  if (unreadable !== undefined)
-    return err({ ...unreadable.error, hint: `to use another repository, ${LIST_HINT} and pass --snapshot ID` });
-  if (id !== undefined) return fail("no-backup", `${name} has no snapshot ${id}`, { hint: LIST_HINT });
+  if (unreadable[0] !== undefined) return err(unreadable[0].error);
+  return fail("no-backup", `neither this node nor its predecessors have a snapshot ${id}`, {
+    hint: `${LIST_HINT}; to use another node's copy, the claim must be on that node`,
+  });
+}
+
+/**
+ * Prefers the volume's own copies to those of an earlier claim with its name, and this installation's to those of other
+ * machines, because one of those may be a rehearsal.
+ */
+function chooseNewestSnapshot(
+  { snapshots, unreadable }: Catalog,
+  target: RestoreTarget,
+  { clusterId, repository }: { readonly clusterId: string | undefined; readonly repository: string | undefined },
+): Result<VolumeSnapshot, AppError> {
+  const copies = snapshots.filter(
+    (each) => each.name === target.name && each.isEmpty !== true && isOfCluster(each, clusterId),
+  );
+  const own = copies.filter((each) => isSnapshotOf(target, each));
+  const ofThisMachine = own.find((each) => each.repository === repository);
+  const doubtful = ofThisMachine ? undefined : unreadable.find((each) => mayHoldNewerCopy(each, own[0]));
+  if (doubtful !== undefined && copies.length === 0) return err(doubtful.error);
+  if (doubtful !== undefined)
+    return err({ ...doubtful.error, hint: `to use another repository, ${LIST_HINT} and pass --snapshot ID` });
   if (clusterId === undefined)
     return fail("other-cluster", "cannot tell which copies are of this cluster", {
       hint: `${LIST_HINT} and pass --snapshot ID`,
     });
-  const newest = copies.find((each) => each.isEmpty !== true && isOfCluster(each, clusterId));
+  const newest = ofThisMachine ?? own[0] ?? copies[0];
   if (newest !== undefined) return ok(newest);
-  return fail("no-backup", `this cluster has no copy of ${name} that has files`, {
-    hint: `to restore an empty copy or another cluster's, ${LIST_HINT} and pass --snapshot ID`,
+  return fail("no-backup", `this cluster has no copy of ${target.name} that has files`, {
+    hint: `to restore an empty copy, or one of another claim or cluster, ${LIST_HINT} and pass --snapshot ID`,
   });
+}
+
+function describeOrigin(target: RestoreTarget, snapshot: VolumeSnapshot): readonly string[] {
+  const { name, repository, clusterId, isOfOtherCluster } = snapshot;
+  const claim = name === target.name ? "another claim that had the same name" : name;
+  return [
+    ...(isOfOtherCluster === true
+      ? [`the copy is of ANOTHER CLUSTER (${clusterId}), in repository ${repository}`]
+      : []),
+    ...(isSnapshotOf(target, snapshot) ? [] : [`the copy is of ${claim}`]),
+  ];
 }
 
 export async function planOneVolume(
@@ -122,15 +154,21 @@ export async function planOneVolume(
       ? fail("volume-exists", `--empty is only for a claim whose volume is missing, which ${target.name} is not`)
       : ok({ locked: [], items: [{ ...target, action: "empty" }], warnings: [] });
   }
-  const catalog = await readOwnCatalog(ports, document, body.passwords);
+  const { snapshot: id, clusterId } = body;
+  const catalog = await readOwnCatalog(ports, document, body);
   if (!catalog.ok) return catalog;
-  const { locked } = catalog.value;
+  const { locked, otherClusters, snapshots } = catalog.value;
   if (locked.length > 0) return ok({ locked, items: [], warnings: [] });
-  const snapshot = chooseSnapshot(catalog.value, target, body);
+  if (id !== undefined && otherClusters.length > 0 && !snapshots.some((each) => each.id.startsWith(id)))
+    return ok({ locked: otherClusters, items: [], warnings: [] });
+  const repository = readRepositoryIdentity(ports.state)?.name;
+  const snapshot =
+    id === undefined
+      ? chooseNewestSnapshot(catalog.value, target, { clusterId, repository })
+      : findNamedSnapshot(catalog.value, id);
   if (!snapshot.ok) return snapshot;
-  return ok({
-    locked,
-    items: [{ ...target, action: hasData.value ? "overwrite" : "restore", snapshot: snapshot.value }],
-    warnings: isSnapshotOf(target, snapshot.value) ? [] : ["the copy is of another claim that had the same name"],
-  });
+  const item = { ...target, action: hasData.value ? "overwrite" : "restore", snapshot: snapshot.value } as const;
+  const good = snapshots.filter((each) => each.isEmpty !== true && isOfCluster(each, clusterId));
+  const doubts = listDoubtsAboutCopy(item, id === undefined ? good : []);
+  return ok({ locked, items: [item], warnings: [...describeOrigin(target, snapshot.value), ...doubts] });
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { BackupManifest } from "../../lib/archive/model.ts";
 import { SAMPLE_BACKUP_FACTS } from "../../test/support/sample-backup.ts";
-import { findDoubtAboutCopy, listGenerations, selectRestoreScope } from "./select.ts";
+import { listDoubtsAboutCopy, listGenerations, selectRestoreScope } from "./select.ts";
 
 const MANIFEST: BackupManifest = {
   ...SAMPLE_BACKUP_FACTS,
@@ -43,9 +43,9 @@ test("warns about a predecessor's larger copy, which a replacement that was neve
     sizeBytes: 9,
     consistency: "live",
   } as const;
-  const findDoubt = (sizeBytes: number): string | undefined => {
+  const findDoubt = (sizeBytes: number) => {
     const snapshot = { ...old, id: "bb", at: "2", repository: "n1-2", sizeBytes };
-    return findDoubtAboutCopy({ ...target, action: "restore", snapshot }, [snapshot, old]);
+    return listDoubtsAboutCopy({ ...target, action: "restore", snapshot }, [snapshot, old]);
   };
-  expect([findDoubt(1), findDoubt(9)]).toEqual([expect.stringContaining("larger copy (snapshot aa"), undefined]);
+  expect([findDoubt(1), findDoubt(8)]).toEqual([[expect.stringContaining("larger copy (snapshot aa")], []]);
 });

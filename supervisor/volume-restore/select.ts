@@ -1,10 +1,12 @@
 /** Chooses which directories a restore brings back, and from which snapshots. This file is pure. */
 import { basename } from "node:path";
+import { formatSnapshotId } from "../../api/messages/volume-restore.ts";
 import type { VolumeRestoreItem, VolumeRestoreScope, VolumeSnapshot } from "../../api/volume-restore.ts";
 import type { Document } from "../../config/document.ts";
 import { formatClaimName, parseVolumeDirectory, volumesDirectory } from "../../k0s/volumes/model.ts";
 import type { BackupManifest } from "../../lib/archive/model.ts";
-import { formatSnapshotId } from "../../api/messages/volume-restore.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { compareNewestFirst } from "../volume-backup/order.ts";
 
 export type RestoreTarget = Pick<VolumeRestoreItem, "name" | "path">;
 
@@ -78,18 +80,54 @@ export const isSnapshotOf = (target: RestoreTarget, snapshot: VolumeSnapshot): b
   snapshot.name === target.name && (isNamedDirectory(target) || basename(snapshot.path) === basename(target.path));
 
 /** Two clusters may share a name and a destination. */
-export const isOfCluster = ({ clusterId }: VolumeSnapshot, wanted: string | undefined): boolean =>
-  clusterId === undefined || wanted === undefined || clusterId === wanted;
+export const isOfCluster = (
+  { clusterId }: { readonly clusterId?: string | undefined },
+  wanted: string | undefined,
+): boolean => clusterId === undefined || wanted === undefined || clusterId === wanted;
 
-/** Warns if another machine's copy may be the right one. `snapshots` are the cluster's good copies, newest first. */
-export function findDoubtAboutCopy(item: VolumeRestoreItem, snapshots: readonly VolumeSnapshot[]): string | undefined {
-  const { name, snapshot: chosen } = item;
-  const other = snapshots.find((each) => isSnapshotOf(item, each) && each.repository !== chosen?.repository);
-  if (other === undefined || item.action === "keep") return undefined;
-  const copy = `snapshot ${formatSnapshotId(other)} of ${other.node}, ${other.at}`;
-  if (chosen === undefined || other.at > chosen.at)
+export interface UnreadableRepository {
+  readonly node: string;
+  readonly error: AppError;
+  /** The number of its last numbered run, or 0. */
+  readonly lastSequence: number;
+  readonly isOfOtherCluster: boolean;
+}
+
+export const mayHoldNewerCopy = (repository: UnreadableRepository, chosen: VolumeSnapshot | undefined): boolean =>
+  !repository.isOfOtherCluster && Math.floor(chosen?.sequence ?? 0) <= repository.lastSequence;
+
+/** The size of a live volume varies by less than this from one machine to the next. */
+const SIZE_DOUBT_FACTOR = 1.25;
+
+const describeCopy = (copy: VolumeSnapshot): string =>
+  `snapshot ${formatSnapshotId(copy)} in repository ${copy.repository}, dated ${copy.at}`;
+
+/** Warns if another copy may be the right one. `snapshots` are the cluster's good copies, newest first. */
+export function listDoubtsAboutCopy(item: VolumeRestoreItem, snapshots: readonly VolumeSnapshot[]): readonly string[] {
+  const { name, snapshot: chosen, action } = item;
+  if (action === "keep" || action === "empty") return [];
+  const copies = snapshots.filter((each) => isSnapshotOf(item, each));
+  const future = chosen?.isFromFuture === true ? chosen : copies.find(({ isFromFuture }) => isFromFuture);
+  const other = copies.find(({ repository }) => repository !== chosen?.repository);
+  return [
+    future &&
+      `${future === chosen ? "the chosen" : "another"} copy of ${name} is from the future (${describeCopy(future)}), so the clock of its machine or of this one was wrong`,
+    other && compareWithOtherMachine(name, chosen, other),
+  ].filter((doubt) => doubt !== undefined);
+}
+
+function compareWithOtherMachine(
+  name: string,
+  chosen: VolumeSnapshot | undefined,
+  other: VolumeSnapshot,
+): string | undefined {
+  const copy = describeCopy(other);
+  const remedy = "get it afterwards with `cctl volume restore` and --snapshot";
+  if (chosen === undefined || compareNewestFirst(other, chosen) < 0)
     return `${name} has a newer copy (${copy}), but that machine is not known to be a predecessor of this one`;
-  return other.sizeBytes > chosen.sizeBytes
-    ? `${name} has an older, larger copy (${copy}); if ${chosen.node} was set up without that data, get it afterwards with \`cctl volume restore\` and --snapshot`
+  if (other.sequence === undefined && other.isFromFuture !== true && other.at > chosen.at)
+    return `${name} has a copy with a later date from an older release (${copy}); if that machine ran last, ${remedy}`;
+  return other.sizeBytes > SIZE_DOUBT_FACTOR * chosen.sizeBytes
+    ? `${name} has an older, larger copy (${copy}); if ${chosen.node} was set up without that data, ${remedy}`
     : undefined;
 }

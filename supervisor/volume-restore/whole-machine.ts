@@ -13,12 +13,13 @@ import type { RepositoryDependencies } from "../volume-backup/model.ts";
 import { type Catalog, EMPTY_CATALOG, createDownload, readCatalog, restoreError } from "./catalog.ts";
 import { cleanUpStaging, hasExistingData, putInPlace } from "./put-in-place.ts";
 import {
-  findDoubtAboutCopy,
   isNamedDirectory,
   isOfCluster,
   isSnapshotOf,
+  listDoubtsAboutCopy,
   listGenerations,
   listRestoreTargets,
+  mayHoldNewerCopy,
 } from "./select.ts";
 
 export interface MachineRestoreRequest extends PrepareVolumeRestoreBody {
@@ -50,7 +51,7 @@ export async function planMachineRestore(
   const areVolumesKnown = scope.volumes !== undefined || stage === "in-service";
   if (areVolumesKnown && local.value.items.every(({ action }) => action === "keep")) return local;
   const access = { document, cluster: scope.cluster, passwords };
-  const catalog = await readCatalog(ports, access, (node) =>
+  const catalog = await readCatalog(ports, access, scope.clusterId, (node) =>
     stage === "in-service" ? scope.nodes.includes(node) : !scope.otherNodes.includes(node),
   );
   if (catalog.ok) return planFromCatalog(ports, request, catalog.value);
@@ -71,9 +72,6 @@ async function planFromCatalog(
   if (locked.length > 0) return ok({ locked, items: [], warnings: [], snapshots: [] });
   const ofCluster = catalog.snapshots.filter((each) => isOfCluster(each, scope.clusterId));
   const generations = listGenerations(scope, ofCluster);
-  // The newest copy may be in the repository that cannot be read.
-  const needed = unreadable.find(({ node }) => generations.includes(node));
-  if (needed !== undefined && mode === "all") return err({ ...needed.error, hint: READABLE_HINT });
   const good = ofCluster.filter(({ isEmpty }) => isEmpty !== true);
   const own = ofCluster.filter(({ node }) => generations.includes(node));
   const mayHaveHadData = (empty: VolumeSnapshot): boolean =>
@@ -89,9 +87,18 @@ async function planFromCatalog(
     else if (snapshot !== undefined) items.push({ ...target, action: "restore", snapshot });
     else items.push({ ...target, action: mode === "none" ? "skip" : "no-copy" });
   }
+  // Without a list of the volumes, a repository that cannot be read may hold one that no other has.
+  const chosen = [
+    ...items.flatMap(({ action, snapshot }) => (action === "restore" || action === "no-copy" ? [snapshot] : [])),
+    ...(scope.volumes === undefined ? [undefined] : []),
+  ];
+  const needed = unreadable.find(
+    (each) => generations.includes(each.node) && chosen.some((copy) => mayHoldNewerCopy(each, copy)),
+  );
+  if (needed !== undefined && mode === "all") return err({ ...needed.error, hint: READABLE_HINT });
   const unused = new Set(snapshots.flatMap(({ name }) => (items.some((item) => item.name === name) ? [] : name)));
   const warnings = unreadable.map(({ error }) => `newer copies may be missing: ${summarize(error)}`);
-  warnings.push(...items.flatMap((item) => findDoubtAboutCopy(item, good) ?? []));
+  warnings.push(...items.flatMap((item) => listDoubtsAboutCopy(item, good)));
   if (unused.size > 0)
     warnings.push(`not restored, because the cluster or the document does not have them: ${[...unused].join(", ")}`);
   return ok({ locked, items, warnings, snapshots });

@@ -10,10 +10,12 @@ import type { Exec, ExecRequest, ExecResult } from "../../lib/core/ports.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
-import { restoreSnapshot } from "../../restic/calls.ts";
+import { listSnapshots, restoreSnapshot } from "../../restic/calls.ts";
 import type { ResticRepository } from "../../restic/model.ts";
 import { createInMemoryState } from "../../state/open.ts";
-import { listGoodCopies, listRepositories, openRepository } from "../../supervisor/volume-backup/repositories.ts";
+import { selectGoodCopies } from "../../supervisor/volume-backup/model.ts";
+import { orderSnapshots } from "../../supervisor/volume-backup/order.ts";
+import { listRepositories, openRepository } from "../../supervisor/volume-backup/repositories.ts";
 import { planVolumeTask, runVolumeTask } from "../../supervisor/volume-backup/run-task.ts";
 import { createVolumeBackupStatusReader } from "../../supervisor/volume-backup/status.ts";
 import { recordBaseline } from "../support/in-service.ts";
@@ -129,7 +131,7 @@ export function createVolumeNode(settings: NodeSettings = {}, disk: string = mou
     async restoreRows(name: string, key?: Secret): Promise<readonly string[]> {
       const rows: string[] = [];
       for (const repository of await openAll(key)) {
-        for (const copy of must(await listGoodCopies(real, repository))) {
+        for (const copy of selectGoodCopies(orderSnapshots(must(await listSnapshots(real, repository)), Infinity))) {
           if (!copy.source.name.endsWith(name)) continue;
           rows.push(readFileSync(`${must(await restoreSnapshot(real, repository, copy, `${root}/out`))}/rows`, "utf8"));
           rmSync(`${root}/out`, { recursive: true });

@@ -220,7 +220,8 @@ describe("a node in service", () => {
     const passwords = Object.fromEntries(snapshots.map(({ repository }) => [repository, PASSWORD]));
     const unconfirmed = await node.api().call("POST", "/v1/volume-restore", { json: { target: "shop/db", passwords } });
     expect(unconfirmed.json["reason"]).toBe("volume-exists");
-    expect(await expectCctl(node, command.replace("/db", "/photos"), 1)).toContain("shop/photos has no snapshot");
+    expect(await expectCctl(node, `${command.replace("/db", "/photos")} --dry-run`)).toContain("copy is of shop/db");
+    expect(await expectCctl(node, "volume restore n3 shop/db --snapshot 0000", 1)).toContain("a snapshot 0000");
     expect(await expectCctl(node, "volume restore n3 /etc --yes", 1)).toContain("/etc is neither a claim");
     expectUnchanged();
     await expectCctl(node, `${command} --yes`);

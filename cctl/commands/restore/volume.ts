@@ -1,6 +1,6 @@
 /** Implements `cctl volume snapshots` and `cctl volume restore`. */
 import { formatSnapshotId, formatVolumeRestoreItem } from "../../../api/messages/volume-restore.ts";
-import type { VolumeRestoreItem } from "../../../api/volume-restore.ts";
+import type { RepositoryPasswords, VolumeRestoreItem, VolumeSnapshot } from "../../../api/volume-restore.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
@@ -11,7 +11,12 @@ import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import { followOperation } from "../../client/follow.ts";
 import { printJsonOrYaml, printResponseUnlessText } from "../../client/print-response.ts";
 import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
-import { type VolumeDataOptions, readVolumeDataFlags, sendWithPasswords } from "../../client/volume-restore.ts";
+import {
+  type VolumeDataOptions,
+  decryptPasswords,
+  readVolumeDataFlags,
+  sendWithPasswords,
+} from "../../client/volume-restore.ts";
 import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
 import { formatPlanSection } from "../../output/plan-section.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
@@ -22,7 +27,10 @@ export const volumeRestoreCommands: readonly CctlCommand[] = [
     operands: "ADDR [CLAIM]",
     summary: "List the copies of a node's volumes and named directories",
     example: "cctl volume snapshots node1 shop/data",
-    flags: [BACKUP_KEY_FLAG],
+    flags: [
+      { name: "other-clusters", help: "Also list other clusters' copies; the node gets their passwords" },
+      BACKUP_KEY_FLAG,
+    ],
     run: listSnapshots,
   },
   {
@@ -31,7 +39,7 @@ export const volumeRestoreCommands: readonly CctlCommand[] = [
     summary: "Restore one claim (NAMESPACE/NAME) or named directory from a copy",
     example: "cctl volume restore node1 shop/data --dry-run",
     flags: [
-      { name: "snapshot", value: "ID", help: "Restore this snapshot (default: the newest)" },
+      { name: "snapshot", value: "ID", help: "Restore this snapshot of any claim (default: the claim's newest)" },
       { name: "empty", help: "Create a missing volume without data, so that its pods can start" },
       BACKUP_KEY_FLAG,
       { name: "dry-run", help: "Show which copy would be restored" },
@@ -45,6 +53,11 @@ function parseTarget(text: string): Result<string, AppError> {
   return fail("usage", `expected NAMESPACE/CLAIM or an absolute path, got ${JSON.stringify(text)}`);
 }
 
+const describeSnapshot = ({ isOfOtherCluster, clusterId, isFromFuture, isEmpty }: VolumeSnapshot): string =>
+  [isOfOtherCluster && `another cluster (${clusterId})`, isFromFuture && "dated in the future", isEmpty && "no files"]
+    .filter(Boolean)
+    .join(", ");
+
 async function listSnapshots(
   context: CctlContext,
   { positionals: [node = "", claim], flags }: ParsedArguments,
@@ -54,11 +67,21 @@ async function listSnapshots(
   if (!target.ok) return target;
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
-  const listed = await sendWithPasswords(context, options.value, (passwords) =>
-    client.value.post("/v1/volume-restore/snapshots", { passwords }),
-  );
+  const send = (passwords: RepositoryPasswords) => client.value.post("/v1/volume-restore/snapshots", { passwords });
+  let listed = await sendWithPasswords(context, options.value, send);
+  if (listed.ok && flags.has("other-clusters")) {
+    const key = await options.value.readKey(context);
+    if (!key.ok) return key;
+    const more = await decryptPasswords(listed.value.json.otherClusters ?? [], key.value);
+    listed = await sendWithPasswords(context, options.value, send, { ...listed.value.passwords, ...more });
+  }
   if (!listed.ok) return listed;
-  const { warnings, snapshots: all } = listed.value.json;
+  const { otherClusters = [], snapshots: all } = listed.value.json;
+  const unopened = otherClusters.map(
+    ({ id, otherCluster }) =>
+      `repository ${id} belongs to another cluster (${otherCluster}); --other-clusters lists it`,
+  );
+  const warnings = [...listed.value.json.warnings, ...unopened];
   const snapshots = all.filter(({ name, path }) => [undefined, name, path].includes(target.value));
   for (const warning of warnings) context.io.err(`cctl: warning: ${escapeControlChars(warning)}\n`);
   const rows = snapshots.map((each) => [
@@ -67,11 +90,13 @@ async function listSnapshots(
     each.name,
     formatSize(each.sizeBytes),
     each.consistency,
-    each.node,
+    each.repository,
+    describeSnapshot(each),
   ]);
   if (context.output !== "text") printJsonOrYaml(context, { snapshots, warnings });
   else if (rows.length === 0) context.io.out("no copies found\n");
-  else context.io.out(formatAlignedTable(["SNAPSHOT", "TIME", "NAME", "SIZE", "CONSISTENCY", "NODE"], rows));
+  else
+    context.io.out(formatAlignedTable(["SNAPSHOT", "TIME", "NAME", "SIZE", "CONSISTENCY", "REPOSITORY", "NOTE"], rows));
   return ok(cctlExitCodes.done);
 }
 
@@ -97,16 +122,21 @@ async function restoreVolume(
   const lines = formatPlanSection("volume data", listVolumeRestoreLines(planned.value.json, client.value.name));
   if (context.output === "text") context.io.out([`plan for ${client.value.label}`, ...lines, ""].join("\n"));
   if (!flags.has("dry-run")) {
-    const question =
-      item.action === "empty"
-        ? `Start ${item.name} without its data`
-        : `Delete the current data of ${item.name} and restore the copy`;
-    const agreed = item.action === "restore" ? ok(undefined) : await requireUserConfirmation(context, question);
-    const restored = agreed.ok ? await restorePlannedVolume(context, client.value, options.value, item) : agreed;
+    const question = chooseQuestion(item, snapshot !== undefined);
+    const agreed = question === undefined ? ok(undefined) : await requireUserConfirmation(context, question);
+    const restored = agreed.ok
+      ? await restorePlannedVolume(context, client.value, options.value, item, planned.value.passwords)
+      : agreed;
     if (!restored.ok) return restored;
   }
   printResponseUnlessText(context, planned.value);
   return ok(cctlExitCodes.done);
+}
+
+function chooseQuestion({ name, action, snapshot }: VolumeRestoreItem, isNamed: boolean): string | undefined {
+  if (action === "empty") return `Start ${name} without its data`;
+  if (action !== "restore") return `Delete the current data of ${name} and restore the copy`;
+  return snapshot?.isFromFuture === true && !isNamed ? `Restore ${name} from a copy with a future date` : undefined;
 }
 
 /** Restores exactly what the operator has seen, even if a newer copy has been made since. */
@@ -115,11 +145,15 @@ export async function restorePlannedVolume(
   client: NodeClient,
   options: VolumeDataOptions,
   item: VolumeRestoreItem,
+  known?: RepositoryPasswords,
 ): Promise<Result<unknown, AppError>> {
   const { path, snapshot, action } = item;
   const body = { target: path, snapshot: snapshot?.id, overwrite: action === "overwrite", empty: action === "empty" };
-  const started = await sendWithPasswords(context, options, (passwords) =>
-    client.post("/v1/volume-restore", { ...body, passwords }),
+  const started = await sendWithPasswords(
+    context,
+    options,
+    (passwords) => client.post("/v1/volume-restore", { ...body, passwords }),
+    known,
   );
   const followed = started.ok ? await followOperation(context, client, started.value.json.operation ?? "") : started;
   if (followed.ok && context.output === "text")

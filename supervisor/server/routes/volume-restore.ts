@@ -61,7 +61,11 @@ const planSchema = prepareSchema.extend({
 
 const restoreSchema = passwordsSchema.extend({
   target: z.string().meta({ description: "NAMESPACE/CLAIM, or the path of a volume or a named directory" }),
-  snapshot: z.string().min(1).optional().meta({ description: "the start of a snapshot's ID; default: the newest" }),
+  snapshot: z
+    .string()
+    .min(1)
+    .optional()
+    .meta({ description: "the start of the ID of a snapshot of any claim; default: the target's newest" }),
   overwrite: z.boolean().optional().meta({ description: "confirms that existing data is replaced" }),
   empty: z.boolean().optional().meta({ description: "creates a missing volume without data" }),
 });
@@ -151,12 +155,15 @@ export const VOLUME_RESTORE_ROUTES: readonly Route[] = [
     limitBytes: MAX_DOCUMENT_BODY_BYTES,
     async run({ services, body }): Promise<RouteResult<"listVolumeSnapshots">> {
       const node = requireNode(services, readRunningDocument(services));
-      const catalog = node.ok ? await readOwnCatalog(node.value.ports, node.value.document, body.passwords) : node;
+      if (!node.ok) return refuse(node.error);
+      const { ports, document } = node.value;
+      const { clusterID: clusterId } = await readIdentityStatus(ports.host, document.role);
+      const catalog = await readOwnCatalog(ports, document, { ...body, clusterId });
       if (!catalog.ok) return refuse(catalog.error);
-      const { locked, snapshots, unreadable } = catalog.value;
+      const { locked, otherClusters, snapshots, unreadable } = catalog.value;
       if (snapshots.length === 0 && unreadable[0] !== undefined) return refuse(unreadable[0].error);
       const warnings = unreadable.map(({ error }) => formatErrorOnOneLine(error));
-      return jsonResponse(200, { locked, snapshots, warnings });
+      return jsonResponse(200, { locked, otherClusters, snapshots, warnings });
     },
   }),
   defineRouteWithBody({
