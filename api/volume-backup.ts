@@ -20,6 +20,8 @@ export interface BackedUpVolume {
   readonly pausedMs?: number;
   /** True if the last run found no files, and therefore made no copy. */
   readonly isEmpty?: boolean;
+  /** True if `backup.volumes.exclude` leaves it out. */
+  readonly isExcluded?: boolean;
   /** What deserves attention although the backup works, such as a sharp drop in size. */
   readonly warnings?: readonly string[];
   /** Why the last run failed to copy it. */

@@ -48,6 +48,10 @@ export interface VolumeSnapshot {
   readonly node: string;
   readonly repository: string;
   readonly sizeBytes: number;
+  /** The space that the directory took on its disk. Absent for copies by older releases. */
+  readonly usedBytes?: number;
+  /** True if it has sparse files. */
+  readonly isSparse?: boolean;
   /** True if the directory had never had a file. Such a copy is used only if there is no other. */
   readonly isEmpty?: boolean;
   readonly consistency: "live" | "paused";
@@ -66,6 +70,8 @@ export interface VolumeRestoreItem {
   readonly path: string;
   /** `keep`: the data is already on the machine. `skip`: the mode is `none`. */
   readonly action: "restore" | "overwrite" | "keep" | "no-copy" | "skip" | "empty";
+  /** True if the action is `empty` because `backup.volumes.exclude` leaves the claim out. */
+  readonly isExcluded?: boolean;
   /** Absent for `restore` if the machine can read the destination only once it has set up its disks and network. */
   readonly snapshot?: VolumeSnapshot;
 }

@@ -11,6 +11,10 @@ export function describeVolumeBackups(running: Document, backup: NonNullable<Doc
     volumes.consistency === "paused"
       ? `each copy pauses the volume's pods for up to ${volumes.maxPauseSeconds} s`
       : "pods keep running during a copy, so the copy of a database may be unusable",
+    ...(volumes.exclude ?? []).map((claim) => `${claim} is not backed up, and starts empty after a restore`),
+    ...(volumes.overrides?.length
+      ? [`${volumes.overrides.map(({ name }) => name).join(", ")}: the settings in backup.volumes.overrides apply`]
+      : []),
     ...(hasNewKeys
       ? ["the copies of volumes need the previous keys until the next backup; run `cctl volume backup ADDR`"]
       : []),

@@ -25,8 +25,18 @@ export const resticEnvironment = ({ env }: ResticRepository): Readonly<Record<st
   ),
 });
 
+/** restic matches a pattern against the whole path, so `var` would exclude everything unless it is anchored. */
+const anchorPattern = (path: string, pattern: string): string =>
+  `${path.replaceAll(/[\\*?[]/g, "\\$&")}${pattern.startsWith("/") ? "" : "/**/"}${pattern.replaceAll(/[\\[]/g, "\\$&")}`;
+
 /** restic stores symbolic links as links, and `--one-file-system` keeps it out of other filesystems below the path. */
-export const resticBackupArgs = ({ path, hostname, tags, parent }: ResticBackupRequest): readonly string[] => [
+export const resticBackupArgs = ({
+  path,
+  hostname,
+  tags,
+  parent,
+  excludeFiles = [],
+}: ResticBackupRequest): readonly string[] => [
   "backup",
   "--json",
   "--quiet",
@@ -34,6 +44,7 @@ export const resticBackupArgs = ({ path, hostname, tags, parent }: ResticBackupR
   "--cleanup-cache",
   `--host=${hostname}`,
   ...tags.map((tag) => `--tag=${tag}`),
+  ...excludeFiles.map((pattern) => `--exclude=${anchorPattern(path, pattern)}`),
   ...(parent === undefined ? [] : [parent === null ? "--force" : `--parent=${parent}`]),
   "--",
   path,

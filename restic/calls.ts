@@ -94,16 +94,17 @@ export const tagSnapshot = (
 
 /**
  * Restores a snapshot, and returns the restored directory, which has its original owner and mode. restic recreates the
- * snapshot's whole path below `target`, and does not flush the files.
+ * snapshot's whole path below `target`, and does not flush the files. `isSparse`, which needs restic 0.15, turns runs
+ * of zeros into holes.
  */
 export async function restoreSnapshot(
   host: ExecHost,
   repository: ResticRepository,
-  { id, path }: Pick<ResticSnapshot, "id" | "path">,
+  { id, path, isSparse }: Pick<ResticSnapshot, "id" | "path"> & { readonly isSparse?: boolean },
   target: string,
 ): Outcome<string> {
   if (!/^(\/(?!\.\.?(\/|$))[^/]+)+$/.test(path)) return fail("damaged", `snapshot ${id} has an invalid path`);
-  const args = ["restore", "--no-lock", "--quiet", `--target=${target}`, "--", id];
+  const args = ["restore", "--no-lock", "--quiet", ...(isSparse ? ["--sparse"] : []), `--target=${target}`, "--", id];
   const restored = await runRestic(host, repository, args, TRANSFER_TIMEOUT_MS);
   return restored.ok ? ok(`${target}${path}`) : restored;
 }

@@ -29,6 +29,8 @@ export interface ResticBackupRequest {
   readonly path: string;
   readonly hostname: string;
   readonly tags: readonly string[];
+  /** Patterns with `*`, `?` and `**`. One that starts with `/` matches from `path`, and any other at every depth below. */
+  readonly excludeFiles?: readonly string[];
   /** The snapshot to compare the files' times with, or null to read every file. Default: the latest of the same path. */
   readonly parent?: string | null | undefined;
 }

@@ -10,7 +10,7 @@ export type RestoreStage = "planned" | "done";
 
 /** Describes what will happen, or has happened, to one volume. */
 export function formatVolumeRestoreItem(
-  { name, action, snapshot }: VolumeRestoreItem,
+  { name, action, snapshot, isExcluded }: VolumeRestoreItem,
   stage: RestoreStage = "done",
 ): string {
   const future = stage === "planned" ? "will be " : "";
@@ -24,7 +24,7 @@ export function formatVolumeRestoreItem(
     overwrite: `${future}restored from ${copy}, REPLACING its current data`,
     keep: "kept as it is, because its data is already on the machine",
     "no-copy": `NO COPY was found, so ${effect}`,
-    empty: `${future}created WITHOUT DATA`,
+    empty: `${future}created WITHOUT DATA${isExcluded === true ? ", because it is excluded from backups" : ""}`,
     skip: `not restored, so ${effect}`,
   };
   return `${name}: ${outcomes[action]}`;

@@ -6,7 +6,11 @@ import { escapeControlChars, formatAlignedTable, formatShortDuration } from "./p
 
 const MAX_NAMES_IN_STATUS = 5;
 
-function formatCells({ name, good, pausedMs, isEmpty, problem }: BackedUpVolume, nowMs: number): readonly string[] {
+function formatCells(
+  { name, good, pausedMs, isEmpty, isExcluded, problem }: BackedUpVolume,
+  nowMs: number,
+): readonly string[] {
+  if (isExcluded === true) return [name, "-", "-", "-", "excluded"];
   const pause = pausedMs ? `copied, paused for ${(pausedMs / 1000).toFixed(1)} s` : "copied";
   const lastRun = problem !== undefined ? "failed" : isEmpty === true ? "empty, not copied" : good ? pause : "-";
   if (good === undefined) return [name, "none", "-", "-", lastRun];
@@ -53,8 +57,8 @@ export function formatVolumeBackupStatus(status: VolumeBackupStatus | undefined)
     .flatMap(({ name, good }) => (good === undefined ? [] : [{ name, atMs: Date.parse(good.at) }]))
     .toSorted((a, b) => a.atMs - b.atMs)
     .map(({ name, atMs }) => `${name} ${formatTimestamp(atMs)}`);
-  const uncopied = status.volumes.flatMap(({ name, good, isEmpty }) =>
-    good ? [] : isEmpty ? `${name} (empty)` : name,
+  const uncopied = status.volumes.flatMap(({ name, good, isEmpty, isExcluded }) =>
+    good ? [] : isExcluded ? `${name} (excluded)` : isEmpty ? `${name} (empty)` : name,
   );
   const warned = status.volumes.flatMap(({ name, warnings }) => (warnings ? name : []));
   const parts = [

@@ -38,6 +38,24 @@ export const volumeBackupValidationMessages = {
       `the copies share a disk with the data in ${quoteUserText(source)}, and would be lost with it`,
       "use a path below the mountPoint of another disk, or remove this field and add backup.s3",
     ),
+  invalidClaim: (name: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(name)} does not name a claim`,
+      "write NAMESPACE/CLAIM in lower case, such as shop/db or shop/cache-*",
+    ),
+  unlistedDirectory: (path: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(path)} is not in backup.volumes.directories`,
+      "add it there, or correct the name",
+    ),
+  invalidFilePattern: (pattern: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(pattern)} is not a usable file pattern`,
+      "write a name such as *.tmp or a path such as /cache, without . or .. and with more than wildcards",
+    ),
   workerWithoutVolumes: (): ValidationProblem =>
     problem(
       "role",

@@ -16,6 +16,23 @@ describe("backup.volumes", () =>
   testRuleCases([
     ["accepts a bucket", toBucket("https://s3.lan/")],
     ["accepts a worker", copying("/srv/a, /srv/ab, /var/lib/k0s-data", WORKER)],
+    [
+      "accepts exclusions and overrides",
+      withBackup(
+        'volumes: {path: /mnt/b, directories: [/srv/a], exclude: ["*/cache-*"], excludeFiles: ["*.tmp"], overrides: [{name: /srv/a, consistency: live}]}',
+      ),
+    ],
+    ...(
+      [
+        ["exclude: [metrics]", "exclude[0]"],
+        ['excludeFiles: ["**"]', "excludeFiles[0]"],
+        ["excludeFiles: [a/../..]", "excludeFiles[0]"],
+        ["overrides: [{name: /srv/typo}]", "overrides[0].name"],
+      ] as const
+    ).map(
+      ([fields, at]) =>
+        [`refuses ${fields}`, withBackup(`volumes: {path: /mnt/b, ${fields}}`), `value backup.volumes.${at}`] as const,
+    ),
     ["needs a destination", withBackup("volumes: {}"), "missing backup.volumes.path"],
     ["refuses an endpoint with a path", toBucket("https://s3.lan/s3"), "conflict backup.s3.endpoint"],
     ["warns if there is nothing to copy", copying("", "role: single"), "no-effect backup.volumes"],

@@ -50,6 +50,10 @@ export function validateVolumeBackupConfig(context: ValidationRuleContext): void
     if (found) context.report([...BLOCK, "directories", index], found);
     else sources.push(directory);
   }
+  for (const [index, { name }] of definedEntriesWithIndex(backup.volumes.overrides ?? [])) {
+    if (name?.startsWith("/") === true && !directories.includes(name))
+      context.report([...BLOCK, "overrides", index, "name"], messages.unlistedDirectory(name));
+  }
   checkDestination(context, sources);
 }
 

@@ -14,6 +14,7 @@ import {
   httpOrHttpsUrlSchema,
   integerRangeSchema,
 } from "./fields.ts";
+import { volumeBackupSchema } from "./volume-backup.ts";
 
 const recipient = checkedStringSchema(
   (value) => {
@@ -133,56 +134,6 @@ const receiver = z
     examples: [{ address: "192.0.2.12", fingerprint: FINGERPRINT_EXAMPLE }],
   });
 
-const volumes = z
-  .strictObject({
-    path: absolutePathSchema.optional().meta({
-      class: "host",
-      description: "Directory that receives the copies. Default: they go to backup.s3.",
-      rule: "an absolute path on a disk, outside the directories that are backed up; required without backup.s3",
-      examples: ["/srv/backups"],
-    }),
-    directories: z
-      .array(absolutePathSchema)
-      .optional()
-      .meta({
-        class: "host",
-        isSet: true,
-        description: "Directories to back up in addition to the node's volumes, such as those of hostPath mounts.",
-        rule: "absolute paths that overlap neither each other, the volumes, nor the directories of k0s and Corium",
-        examples: [["/srv/data/uploads"]],
-      }),
-    consistency: z
-      .enum(["live", "paused"])
-      .default("paused")
-      .meta({
-        class: "host",
-        description:
-          "With paused, a volume's pods are frozen while its last changes are copied, so the copy is from one point in time. With live, pods keep running, and the copy of a database may be unusable.",
-        examples: ["live"],
-      }),
-    maxPauseSeconds: integerRangeSchema(1, 600)
-      .default(20)
-      .meta({
-        class: "host",
-        description: "Longest pause of a volume's pods. After it, the pods resume and the copy of that volume fails.",
-        rule: "1 to 600",
-        examples: [60],
-      }),
-    keep: integerRangeSchema(1, 10_000)
-      .optional()
-      .meta({
-        class: "host",
-        description: "Number of copies to keep of each volume and directory. Default: backup.keep.",
-        rule: "1 to 10000",
-        examples: [30],
-      }),
-  })
-  .optional()
-  .meta({
-    description: "Backups of the data in this node's volumes and in other directories, made with restic.",
-    examples: [{ path: "/srv/backups", directories: ["/srv/data/uploads"] }],
-  });
-
 const backupFields = z.strictObject({
   enabled: z
     .boolean()
@@ -219,7 +170,7 @@ const backupFields = z.strictObject({
   }),
   s3,
   receiver,
-  volumes,
+  volumes: volumeBackupSchema,
   keep: integerRangeSchema(1, 10_000)
     .default(7)
     .meta({

@@ -18,6 +18,7 @@ import { readVolumeBackupRecord, updateVolumeBackupRecord } from "./records.ts";
 import { type CopyAttempt, describeAttempt } from "./report.ts";
 import { selectEarlierEmptySnapshots, selectExpiredSnapshots } from "./retention.ts";
 import { takeRunNumber } from "./sequence.ts";
+import { isExcluded, resolveSourceSettings } from "./settings.ts";
 import { type BackupSource, checkSourcePath, listBackupSources } from "./sources.ts";
 
 /** A container that starts during a pause spoils the copy, which is likely soon after a boot or a rollout. */
@@ -34,7 +35,8 @@ const runTagOf = ({ id }: VolumeTask): string => `run=${id.slice(-12)}`;
 /** Returns a message for the event. A volume that fails does not keep the others from being copied. */
 export async function backUpVolumes(task: VolumeTask): Promise<Result<string, AppError>> {
   const { host, state, location } = task;
-  const { sources, error } = await listBackupSources(host, task.document);
+  const { sources: all, error } = await listBackupSources(host, task.document);
+  const sources = all.filter(({ name }) => !isExcluded(task.document, name));
   if (sources.length === 0 && readVolumeBackupRecord(state, location).repository === undefined)
     return error === undefined ? ok("this node has no volumes to back up") : err(error);
   const own = await prepareOwnRepository(task);
@@ -130,10 +132,11 @@ async function copyAll(
 async function copyOne(
   task: VolumeTask,
   own: OwnRepository,
-  { source, path }: BackupSource,
+  { name, source, path }: BackupSource,
   { tags, earlier }: Run,
 ): Promise<CopyAttempt["result"]> {
-  const { host, document, settings } = task;
+  const { host, document } = task;
+  const settings = resolveSourceSettings(task.settings, name);
   const unlocked = await removeStaleLocks(host, own);
   if (!unlocked.ok) return unlocked;
   const good = earlier.find((each) => each.tags.includes(sourceTag(source)));
@@ -144,8 +147,7 @@ async function copyOne(
     path,
     tags,
     hostname: task.baseline.hostname,
-    consistency: settings.consistency,
-    maxPauseMs: settings.maxPauseSeconds * 1000,
+    ...settings,
     checkPath: () => checkSourcePath(host, document, path),
   };
   return runGuarded(

@@ -6,10 +6,11 @@ import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { createSnapshot, tagSnapshot } from "../../restic/calls.ts";
 import type { ResticBackupRequest, ResticBackupSummary, ResticRepository } from "../../restic/model.ts";
-import { type CopyConsistency, type CopySource, EMPTY_TAG, goodCopyTags, sourceTag } from "./model.ts";
+import { measureDiskUse } from "./measure.ts";
+import { type CopyConsistency, type CopySource, diskUseTags, EMPTY_TAG, goodCopyTags, sourceTag } from "./model.ts";
 import { hasFiles } from "./sources.ts";
 
-export interface CopyRequest extends Pick<ResticBackupRequest, "path" | "hostname" | "parent"> {
+export interface CopyRequest extends Pick<ResticBackupRequest, "path" | "hostname" | "parent" | "excludeFiles"> {
   readonly source: CopySource;
   readonly consistency: CopyConsistency;
   readonly maxPauseMs: number;
@@ -50,6 +51,8 @@ export async function copySource(
   const hasData = checked.ok ? await hasFiles(host, what.path) : checked;
   if (!hasData.ok) return hasData;
   if (!hasData.value && !recordsEmpty) return ok({ isEmpty: true, pausedMs: 0 });
+  const use = await measureDiskUse(host, what.path);
+  if (!use.ok) return use;
   const request = { ...what, tags: [sourceTag(source), ...tags] };
   // An empty source needs no pause, unless it gets its first file during the copy.
   const live = consistency === "live" || !hasData.value ? await copyLive(host, repository, request) : undefined;
@@ -65,7 +68,7 @@ export async function copySource(
     host,
     repository,
     snapshot.id,
-    isEmpty ? [EMPTY_TAG] : goodCopyTags(consistency, snapshot.sizeBytes),
+    isEmpty ? [EMPTY_TAG] : [...goodCopyTags(consistency, snapshot.sizeBytes), ...diskUseTags(use.value)],
   );
   return tagged.ok ? ok({ isEmpty, pausedMs }) : tagged;
 }

@@ -20,8 +20,10 @@ export function listVolumeBackupGauges(status: VolumeBackupStatus | undefined): 
     ],
     [
       "corium_volume_backup_timestamp_seconds",
-      "Unix time of the volume's last good copy, or 0 if it has none. Absent if the volume has always been empty.",
-      byVolume(({ good, isEmpty }) => (good ? Date.parse(good.at) / 1000 : isEmpty === true ? undefined : 0)),
+      "Unix time of the volume's last good copy, or 0 if it has none. Absent if the volume is excluded or has always been empty.",
+      byVolume(({ good, isEmpty, isExcluded }) =>
+        good ? Date.parse(good.at) / 1000 : isEmpty || isExcluded ? undefined : 0,
+      ),
     ],
     [
       "corium_volume_backup_size_bytes",

@@ -25,12 +25,14 @@ export interface VolumeTaskDependencies extends RepositoryDependencies {
   readonly signal: AbortSignal;
 }
 
+export type VolumeBackupBlock = NonNullable<NonNullable<Document["backup"]>["volumes"]>;
+
 export interface VolumeTaskPlan {
   readonly baseline: AppliedConfigBaseline;
   readonly document: Document;
   /** The destination in restic's notation. */
   readonly location: string;
-  readonly settings: { readonly consistency: CopyConsistency; readonly maxPauseSeconds: number; readonly keep: number };
+  readonly settings: VolumeBackupBlock & { readonly keep: number };
 }
 
 /** A running backup or check. */
@@ -71,8 +73,13 @@ export interface SnapshotOrder {
 
 export type OrderedSnapshot = ResticSnapshot & SnapshotOrder;
 
+export interface DiskUse {
+  readonly usedBytes: number;
+  readonly isSparse: boolean;
+}
+
 /** A snapshot that is known to be complete. */
-export interface GoodCopy extends OrderedSnapshot {
+export interface GoodCopy extends OrderedSnapshot, Partial<DiskUse> {
   readonly source: CopySource;
   readonly consistency: CopyConsistency;
   readonly sizeBytes: number;
@@ -89,6 +96,11 @@ export const goodCopyTags = (consistency: CopyConsistency, sizeBytes: number): r
   "good",
   `consistency=${consistency}`,
   `bytes=${sizeBytes}`,
+];
+
+export const diskUseTags = ({ usedBytes, isSparse }: DiskUse): readonly string[] => [
+  `used=${usedBytes}`,
+  ...(isSparse ? ["sparse"] : []),
 ];
 
 export const findTagValue = ({ tags }: ResticSnapshot, key: string): string | undefined =>
@@ -108,7 +120,9 @@ function parseCopy(snapshot: OrderedSnapshot): readonly GoodCopy[] {
   if (source === undefined) return [];
   const consistency = findTagValue(snapshot, "consistency") === "paused" ? "paused" : "live";
   const sizeBytes = Number(findTagValue(snapshot, "bytes")) || 0;
-  return [{ ...snapshot, source, consistency, sizeBytes, ...(clusterId && { clusterId }) }];
+  const usedBytes = Number(findTagValue(snapshot, "used"));
+  const use = Number.isNaN(usedBytes) ? {} : { usedBytes, isSparse: snapshot.tags.includes("sparse") };
+  return [{ ...snapshot, source, consistency, sizeBytes, ...use, ...(clusterId && { clusterId }) }];
 }
 
 /** Returns the snapshots that may be restored, in the given order. */

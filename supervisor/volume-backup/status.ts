@@ -14,6 +14,7 @@ import { isVolumeTaskRunning } from "../backup/volume-requests.ts";
 import { readMissingVolumes } from "../volumes/missing.ts";
 import { volumeDestinationLocation } from "./destination.ts";
 import { readVolumeBackupRecord, type VolumeBackupRecord } from "./records.ts";
+import { isExcluded } from "./settings.ts";
 import { listBackupSources } from "./sources.ts";
 
 /** A first copy over a slow link takes many hours. */
@@ -61,7 +62,11 @@ export function createVolumeBackupStatusReader(
       ...(backup && { schedule: backup.schedule }),
       ...(repository && { repository }),
       ...(passwordFile && { recipients: passwordFile.recipients }),
-      volumes: error ? volumes : sources.map(({ name, path }) => recorded.get(path) ?? { name, path }),
+      volumes: error
+        ? volumes
+        : sources.map(({ name, path }) =>
+            isExcluded(document, name) ? { name, path, isExcluded: true } : (recorded.get(path) ?? { name, path }),
+          ),
       ...(missing.length > 0 && { missing }),
       ...(lastBackup && { lastBackup }),
       ...(unfinishedSince && { unfinishedSince }),

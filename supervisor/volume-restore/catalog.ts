@@ -1,5 +1,4 @@
 /** Opens the repositories that a restore may take data from, and lists their good copies. Nothing here writes to them. */
-import { dirname } from "node:path";
 import { formatSnapshotId } from "../../api/messages/volume-restore.ts";
 import type { LockedRepository, RepositoryPasswords, VolumeSnapshot } from "../../api/volume-restore.ts";
 import type { Document } from "../../config/document.ts";
@@ -7,8 +6,7 @@ import { formatClaimName, parseVolumeDirectory } from "../../k0s/volumes/model.t
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { formatSize } from "../../lib/core/size.ts";
-import { listSnapshots, restoreSnapshot } from "../../restic/calls.ts";
+import { listSnapshots } from "../../restic/calls.ts";
 import {
   EMPTY_TAG,
   type GoodCopy,
@@ -19,7 +17,6 @@ import {
 } from "../volume-backup/model.ts";
 import { compareNewestFirst, orderSnapshots, readFutureLimitMs } from "../volume-backup/order.ts";
 import { type StoredRepository, listRepositories, openRepository } from "../volume-backup/repositories.ts";
-import type { Download } from "./put-in-place.ts";
 import { type UnreadableRepository, isOfCluster } from "./select.ts";
 
 export interface CopyAccess {
@@ -46,7 +43,11 @@ const toSourceDocument = ({ document, cluster }: CopyAccess): Document => ({
   cluster: { ...document.cluster, name: cluster },
 });
 
-function open(ports: RepositoryDependencies, access: CopyAccess, name: string): ReturnType<typeof openRepository> {
+export function openRepositoryByName(
+  ports: RepositoryDependencies,
+  access: CopyAccess,
+  name: string,
+): ReturnType<typeof openRepository> {
   const password = access.passwords[name];
   if (password)
     return openRepository(ports, toSourceDocument(access), name, new Secret("repository password", password));
@@ -80,7 +81,7 @@ export async function readCatalog(
   const unreadable: UnreadableRepository[] = [];
   for (const stored of repositories.filter(hasPassword)) {
     const lastSequence = stored.info?.sequence ?? 0;
-    const repository = await open(ports, access, stored.name);
+    const repository = await openRepositoryByName(ports, access, stored.name);
     const all = repository.ok ? await listSnapshots(ports.host, repository.value) : repository;
     if (all.ok) {
       const copies = selectCopies(orderSnapshots(all.value, futureLimitMs, lastSequence));
@@ -101,7 +102,7 @@ function toSnapshot(
   copy: GoodCopy,
   ownCluster: string | undefined,
 ): VolumeSnapshot | undefined {
-  const { id, at, path, source, sizeBytes, consistency, clusterId, sequence, isFromFuture } = copy;
+  const { id, at, path, source, sizeBytes, consistency, clusterId, sequence, isFromFuture, usedBytes, isSparse } = copy;
   const volume = parseVolumeDirectory(source.name);
   const name = source.kind === "directory" ? source.name : volume && formatClaimName(volume);
   if (name === undefined) return undefined;
@@ -114,26 +115,12 @@ function toSnapshot(
     sizeBytes,
     consistency,
     ...origin,
+    ...(usedBytes !== undefined && { usedBytes }),
+    ...(isSparse && { isSparse }),
     ...(sequence && { sequence }),
     ...(isFromFuture && { isFromFuture }),
     ...(!isOfCluster(copy, ownCluster) && { isOfOtherCluster: true }),
     ...(copy.tags.includes(EMPTY_TAG) && { isEmpty: true }),
-  };
-}
-
-export function createDownload(ports: RepositoryDependencies, access: CopyAccess, snapshot: VolumeSnapshot): Download {
-  return async (directory) => {
-    // The datastore and other volumes may share the filesystem, so it is not filled just to find out.
-    const free = await ports.host.large.freeBytes(dirname(directory));
-    if (!free.ok) return free;
-    if (free.value < snapshot.sizeBytes) {
-      const [needed, left] = [snapshot.sizeBytes, free.value].map(formatSize);
-      return fail("no-room", `not enough space: the copy needs ${needed}, and ${left} is free`, {
-        hint: "free some space or use a larger disk, then run the same command again",
-      });
-    }
-    const repository = await open(ports, access, snapshot.repository);
-    return repository.ok ? restoreSnapshot(ports.host, repository.value, snapshot, directory) : repository;
   };
 }
 

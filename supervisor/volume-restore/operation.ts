@@ -20,9 +20,10 @@ import {
 } from "../../state/runner.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import type { RepositoryDependencies } from "../volume-backup/model.ts";
-import { createDownload, restoreError } from "./catalog.ts";
+import { restoreError } from "./catalog.ts";
+import { createDownload } from "./download.ts";
 import { listOwnTargets } from "./one-volume.ts";
-import { cleanUpStaging, putInPlace } from "./put-in-place.ts";
+import { cleanUpStaging, createEmptyVolume, putInPlace } from "./put-in-place.ts";
 
 export const VOLUME_RESTORE_UNIT = "corium-volume-restore.service";
 const KIND = "volume-restore";
@@ -92,9 +93,8 @@ async function restoreItem(
   document: Document,
   { item, passwords }: Job,
 ): Promise<Result<void, AppError>> {
-  const { name, path, action, snapshot } = item;
-  // The provisioner creates a volume with this mode too.
-  if (snapshot === undefined) return ports.host.files.mkdir(path, { mode: 0o777 });
+  const { name, action, snapshot } = item;
+  if (snapshot === undefined) return createEmptyVolume(ports.host, document, item);
   const download = createDownload(ports, { document, cluster: document.cluster.name, passwords }, snapshot);
   const done = await putInPlace(ports.host, document, item, { download, mayOverwrite: action === "overwrite" });
   return done.ok ? done : err(restoreError(name, snapshot, done.error));

@@ -242,3 +242,9 @@ async function fillMountPoint(host: Host, target: RestoreTarget, download: Downl
   const flushed = copied.ok ? await flushFilesystem(host, target.path) : copied;
   return flushed.ok ? finish() : flushed;
 }
+
+export async function createEmptyVolume(host: Host, document: Document, target: RestoreTarget): Done {
+  const checked = await checkTargetWritable(host, document, target, false);
+  // The provisioner creates a volume with this mode too.
+  return checked.ok ? host.files.mkdir(target.path, { mode: 0o777 }) : checked;
+}

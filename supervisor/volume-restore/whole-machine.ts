@@ -10,8 +10,10 @@ import { type AppError, flattenError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { hasNetworkSettings } from "../../render/network.ts";
 import type { RepositoryDependencies } from "../volume-backup/model.ts";
-import { type Catalog, EMPTY_CATALOG, createDownload, readCatalog, restoreError } from "./catalog.ts";
-import { cleanUpStaging, hasExistingData, putInPlace } from "./put-in-place.ts";
+import { isExcluded } from "../volume-backup/settings.ts";
+import { type Catalog, EMPTY_CATALOG, readCatalog, restoreError } from "./catalog.ts";
+import { createDownload } from "./download.ts";
+import { cleanUpStaging, createEmptyVolume, hasExistingData, putInPlace } from "./put-in-place.ts";
 import {
   isNamedDirectory,
   isOfCluster,
@@ -36,6 +38,8 @@ export interface MachineRestorePlan extends VolumeRestorePlan {
 const READABLE_HINT = "to skip what cannot be read and use older copies, run the command with --volume-data readable";
 const NONE_HINT = "fix the cause and run the same command again; to go on without the data, add --volume-data none";
 
+const needsNoCopy = ({ action }: VolumeRestoreItem): boolean => action === "keep" || action === "empty";
+
 const summarize = (error: AppError): string => flattenError(error).message;
 
 const needsSetupToReachCopies = (document: Document): boolean =>
@@ -49,7 +53,7 @@ export async function planMachineRestore(
   const local = await planFromCatalog(ports, request, EMPTY_CATALOG);
   if (!local.ok || mode === "none") return local;
   const areVolumesKnown = scope.volumes !== undefined || stage === "in-service";
-  if (areVolumesKnown && local.value.items.every(({ action }) => action === "keep")) return local;
+  if (areVolumesKnown && local.value.items.every(needsNoCopy)) return local;
   const access = { document, cluster: scope.cluster, passwords };
   const catalog = await readCatalog(ports, access, scope.clusterId, (node) =>
     stage === "in-service" ? scope.nodes.includes(node) : !scope.otherNodes.includes(node),
@@ -58,7 +62,7 @@ export async function planMachineRestore(
   if (stage !== "preview" || !needsSetupToReachCopies(document)) return err({ ...catalog.error, hint: NONE_HINT });
   return ok({
     ...local.value,
-    items: local.value.items.map((item) => (item.action === "keep" ? item : { ...item, action: "restore" })),
+    items: local.value.items.map((item) => (needsNoCopy(item) ? item : { ...item, action: "restore" })),
     warnings: [`the copies are looked up once the disks and the network are set up (${summarize(catalog.error)})`],
   });
 }
@@ -84,6 +88,7 @@ async function planFromCatalog(
     if (!hasData.ok) return hasData;
     const snapshot = snapshots.find((each) => isSnapshotOf(target, each));
     if (hasData.value) items.push({ ...target, action: "keep" });
+    else if (isExcluded(document, target.name)) items.push({ ...target, action: "empty", isExcluded: true });
     else if (snapshot !== undefined) items.push({ ...target, action: "restore", snapshot });
     else items.push({ ...target, action: mode === "none" ? "skip" : "no-copy" });
   }
@@ -129,7 +134,8 @@ export async function executeMachineRestore(
   const items: VolumeRestoreItem[] = [];
   for (const item of plan.items) {
     const cleaned = await cleanUpStaging(ports.host, item.path);
-    if (!cleaned.ok) return cleaned;
+    const ready = cleaned.ok && item.action === "empty" ? await createEmptyVolume(ports.host, document, item) : cleaned;
+    if (!ready.ok) return ready;
     const done = item.action === "restore" ? await restore(item) : ok(item);
     if (!done.ok) return done;
     items.push(done.value);

@@ -66,7 +66,10 @@ export async function createFakeResticNode(volumes: object = {}) {
     listSnapshots: () => [...repositories.values()].flat(),
     passwords: () => Object.fromEntries(repositories.keys().map((name) => [name, "password"])),
     backUp: () =>
-      runVolumeTask({ ...ports, paths: nodePaths(), signal: new AbortController().signal }, { task: "backup", id: crypto.randomUUID() }),
+      runVolumeTask(
+        { ...ports, paths: nodePaths(), signal: new AbortController().signal },
+        { task: "backup", id: crypto.randomUUID() },
+      ),
     /** Adds a good copy to the repository of another installation with this node's name, and returns its ID. */
     addCopy(suffix: string, tags: readonly string[], info?: object, path = FAKE_VOLUME): string {
       const name = `n1-${suffix.repeat(12)}`;

@@ -54,7 +54,7 @@ async function save(
   node: string,
   path: string,
   day: number,
-  { marks = goodCopyTags("paused", 2 ** 20), cluster = CLUSTER_ID } = {},
+  { marks = [...goodCopyTags("paused", 2 ** 20), `used=${2 ** 20}`], cluster = CLUSTER_ID } = {},
 ): Promise<string> {
   const source =
     path === NAMED ? ({ kind: "directory", name: path } as const) : ({ kind: "volume", name: basename(path) } as const);

@@ -120,7 +120,7 @@ async function planAndRestore(
   if (!before.ok) return before;
   // The volumes of claims that were deleted since the backup come first, so that their pods find them.
   for (const item of plan.onto === "in-service" ? (volumeData?.items ?? []) : []) {
-    if (item.action !== "restore") continue;
+    if (item.action !== "restore" && item.action !== "empty") continue;
     const restored = await restorePlannedVolume(context, client, session.volumeData, item);
     if (!restored.ok) return err({ ...restored.error, hint: "to restore only the cluster, add --volume-data none" });
   }
