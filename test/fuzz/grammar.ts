@@ -129,6 +129,11 @@ function workloads(generator: GeneratorState): PlainMap {
         ...maybe(generator, "consistency", () => pickRandom(generator.draw, ["live", "paused"])),
         ...maybe(generator, "maxPauseSeconds", () => pickRandom(generator.draw, [1, 600])),
         ...maybe(generator, "keep", () => pickRandom(generator.draw, [1, 10_000])),
+        ...maybe(generator, "exclude", () => ["shop/cache-*", "*/metrics"]),
+        ...maybe(generator, "excludeFiles", () => ["*.tmp", "/a b/[ü]"]),
+        ...maybe(generator, "overrides", () => [
+          { name: "shop/db", consistency: "paused", maxPauseSeconds: 600, excludeFiles: ["/log"] },
+        ]),
       })),
       ...maybe(generator, "receiver", () => ({
         address: pickRandom(generator.draw, ["vault.lan", "[2001:db8::2]:7443"]),

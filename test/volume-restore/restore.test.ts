@@ -97,6 +97,14 @@ describe("a blank machine", () => {
     expect(JSON.stringify(traces)).not.toMatch(new RegExp(`${PASSWORD}|AGE-SECRET-KEY`));
   });
 
+  test("starts a claim empty if the document excludes it from backups", async () => {
+    const machine = await createBlankMachine();
+    workstation.put("/exclude.yaml", renderDocument("n3").replace('"directories"', '"exclude":["shop/n*"],$&'));
+    const output = await expectCctl(machine, RESTORE.replace("n3.yaml", "exclude.yaml"));
+    expect(output).toMatch(/^shop\/new: .*exclude/m);
+    expect(readdirSync(NEVER_COPIED)).toEqual([]);
+  });
+
   test("keeps data that is already on its disk", async () => {
     const machine = await createBlankMachine();
     await shell(`mkdir -p ${DATABASE} ${NAMED}; echo newer | tee ${DATABASE}/rows ${NAMED}/rows`);
