@@ -18,6 +18,8 @@ export interface BackedUpVolume {
   readonly good?: VolumeCopy;
   /** How long the last run paused the pods. */
   readonly pausedMs?: number;
+  /** Why the last run could not make a local copy first, so that the pause included the upload. */
+  readonly stagingProblem?: string;
   /** True if the last run found no files, and therefore made no copy. */
   readonly isEmpty?: boolean;
   /** True if `backup.volumes.exclude` leaves it out. */

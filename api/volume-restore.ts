@@ -50,6 +50,8 @@ export interface VolumeSnapshot {
   readonly sizeBytes: number;
   /** The space that the directory took on its disk. Absent for copies by older releases. */
   readonly usedBytes?: number;
+  /** True if restic read a local copy of the directory, so that its own path for the snapshot differs. */
+  readonly isStaged?: boolean;
   /** True if it has sparse files. */
   readonly isSparse?: boolean;
   /** True if the directory had never had a file. Such a copy is used only if there is no other. */

@@ -80,6 +80,8 @@ export type StateMetadataKey =
   /** The name and password of the node's restic repository, and its copies (supervisor/volume-backup/records.ts). */
   | "volume-repository"
   | "volume-backups"
+  /** The directories whose staged copies may still exist (supervisor/volume-backup/stage-cleanup.ts). */
+  | "volume-stages"
   /**
    * The certificate expiry warnings that were already issued, and how far in advance
    * (supervisor/watches/certificate-watch.ts).

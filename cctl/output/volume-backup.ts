@@ -41,6 +41,10 @@ export function formatVolumeList(status: VolumeBackupAnswer, nowMs: number): str
     problem,
     ...(status.missing ?? []).map((each) => each.problem),
     ...failures.filter((failure) => problem?.includes(failure) !== true),
+    ...volumes.map(
+      ({ name, stagingProblem }) =>
+        stagingProblem && `${name}: its pods waited for the upload, because it could not be staged: ${stagingProblem}`,
+    ),
     ...volumes.flatMap(({ name, warnings = [] }) => warnings.map((warning) => `warning: ${name}: ${warning}`)),
   ];
   const table = volumes.length === 0 && problem !== undefined ? "" : formatVolumeTable(status, nowMs);
@@ -60,7 +64,9 @@ export function formatVolumeBackupStatus(status: VolumeBackupStatus | undefined)
   const uncopied = status.volumes.flatMap(({ name, good, isEmpty, isExcluded }) =>
     good ? [] : isExcluded ? `${name} (excluded)` : isEmpty ? `${name} (empty)` : name,
   );
-  const warned = status.volumes.flatMap(({ name, warnings }) => (warnings ? name : []));
+  const warned = status.volumes.flatMap(({ name, warnings, stagingProblem }) =>
+    (warnings ?? stagingProblem) ? name : [],
+  );
   const parts = [
     warned.length > 0 && `\`cctl volume list\` has warnings about ${listNames(warned)}`,
     uncopied.length > 0 && `no backup of ${listNames(uncopied)}`,

@@ -29,7 +29,7 @@ export const listDiskMountPoints = (document: Document | undefined): readonly st
 ];
 
 /** Returns the percentage of free space below which the kubelet evicts pods, if it uses this filesystem. */
-function findEvictionPercent(point: string, document: Document | undefined): number | undefined {
+export function findEvictionPercent(point: string, document: Document | undefined): number | undefined {
   if (document?.role === undefined || document.role === "controller") return undefined;
   const holds = (path: string): boolean => findInnermost(path, listDiskMountPoints(document)) === point;
   const preset = holds(CONTAINERD_DIRECTORY) ? "15%" : holds(kubeletDirectoryOf(document)) ? "10%" : undefined;

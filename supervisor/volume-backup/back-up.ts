@@ -20,6 +20,8 @@ import { selectEarlierEmptySnapshots, selectExpiredSnapshots } from "./retention
 import { takeRunNumber } from "./sequence.ts";
 import { isExcluded, resolveSourceSettings } from "./settings.ts";
 import { type BackupSource, checkSourcePath, listBackupSources } from "./sources.ts";
+import { recordStage } from "./stage-cleanup.ts";
+import { createStageSpaceCheck } from "./stage-space.ts";
 
 /** A container that starts during a pause spoils the copy, which is likely soon after a boot or a rollout. */
 const RETRY_DELAY_MS = 20_000;
@@ -140,7 +142,10 @@ async function copyOne(
   const unlocked = await removeStaleLocks(host, own);
   if (!unlocked.ok) return unlocked;
   const good = earlier.find((each) => each.tags.includes(sourceTag(source)));
+  const findShortage = await createStageSpaceCheck(host, document, path);
+  if (!findShortage.ok) return findShortage;
   const request = {
+    staging: { findShortage: findShortage.value, record: (exists: boolean) => recordStage(task, path, exists) },
     parent: settings.consistency === "paused" ? findPausedParent(good) : undefined,
     recordsEmpty: good === undefined,
     source,

@@ -1,4 +1,5 @@
 /** Defines the layout of a destination for volume backups, and the tags that say what a snapshot holds. */
+import { basename, dirname } from "node:path";
 import type { Document } from "../../config/document.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
@@ -54,6 +55,14 @@ export function parsePasswordFileName(file: string): { readonly name: string; re
   const [, name, node] = /^password-(([A-Za-z0-9.-]+)-[0-9a-f]{12})\.age$/.exec(file) ?? [];
   return name === undefined || node === undefined ? undefined : { name, node };
 }
+
+const STAGE_NAME = ".corium-stage";
+
+/** The stage is beside its directory, so that it is on the same filesystem and out of the pods' reach. */
+export const toStagePath = (path: string): string => `${dirname(path)}/${STAGE_NAME}/${basename(path)}`;
+
+export const fromStagePath = (path: string): string | undefined =>
+  basename(dirname(path)) === STAGE_NAME ? `${dirname(dirname(path))}/${basename(path)}` : undefined;
 
 /** What one snapshot holds. */
 export interface CopySource {

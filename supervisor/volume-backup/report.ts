@@ -36,5 +36,6 @@ export function describeAttempt(
   if (!result.ok) return { ...volume, problem: formatErrorOnOneLine(result.error) };
   if (result.value.isEmpty) return { ...volume, isEmpty: true };
   if (copy?.tags.includes(runTag) !== true) return { ...volume, problem: "restic failed to tag the snapshot as good" };
-  return { ...volume, pausedMs: result.value.pausedMs };
+  const { pausedMs, stagingProblem } = result.value;
+  return { ...volume, pausedMs, ...(stagingProblem && { stagingProblem }) };
 }

@@ -20,6 +20,7 @@ import {
 } from "./model.ts";
 import { checkOwnRepository } from "./own-repository.ts";
 import { updateVolumeBackupRecord } from "./records.ts";
+import { removeLeftStages } from "./stage-cleanup.ts";
 
 const CONFLICTING_KINDS: readonly OperationKind[] = [
   "bootstrap",
@@ -49,7 +50,7 @@ export function planVolumeTask(state: NodeStateStore): Result<VolumeTaskPlan, Ap
 
 /** Runs tasks until no request is left, and returns the last failure. */
 export async function runRequestedVolumeTasks(ports: VolumeTaskDependencies): Promise<Result<void, AppError>> {
-  let outcome: Result<void, AppError> = ok(undefined);
+  let outcome = await removeLeftStages(ports);
   while (!ports.signal.aborted) {
     const request = await takeVolumeTask(ports.host);
     if (!request.ok) return request;

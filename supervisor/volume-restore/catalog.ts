@@ -9,6 +9,7 @@ import { Secret } from "../../lib/core/secret.ts";
 import { listSnapshots } from "../../restic/calls.ts";
 import {
   EMPTY_TAG,
+  fromStagePath,
   type GoodCopy,
   type OrderedSnapshot,
   type RepositoryDependencies,
@@ -106,12 +107,14 @@ function toSnapshot(
   const volume = parseVolumeDirectory(source.name);
   const name = source.kind === "directory" ? source.name : volume && formatClaimName(volume);
   if (name === undefined) return undefined;
+  const original = fromStagePath(path);
   const origin = { node: stored.node.toLowerCase(), repository: stored.name, ...(clusterId && { clusterId }) };
   return {
     id,
     at,
     name,
-    path,
+    path: original ?? path,
+    ...(original && { isStaged: true }),
     sizeBytes,
     consistency,
     ...origin,

@@ -6,7 +6,7 @@ import { err } from "../../lib/core/result.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { restoreSnapshot } from "../../restic/calls.ts";
 import { runGuarded } from "../volume-backup/guard.ts";
-import type { RepositoryDependencies } from "../volume-backup/model.ts";
+import { type RepositoryDependencies, toStagePath } from "../volume-backup/model.ts";
 import { type CopyAccess, openRepositoryByName } from "./catalog.ts";
 import type { Download } from "./put-in-place.ts";
 
@@ -20,6 +20,7 @@ const noSpace = (reason: string): AppError =>
 export function createDownload(ports: RepositoryDependencies, access: CopyAccess, snapshot: VolumeSnapshot): Download {
   const { host } = ports;
   const { id, sizeBytes, usedBytes } = snapshot;
+  const path = snapshot.isStaged === true ? toStagePath(snapshot.path) : snapshot.path;
   return async (directory) => {
     const free = await host.large.freeBytes(dirname(directory));
     if (!free.ok) return free;
@@ -39,7 +40,7 @@ export function createDownload(ports: RepositoryDependencies, access: CopyAccess
     };
     return runGuarded(host.clock, findShortage, (isFull) => {
       const signal = AbortSignal.any([isFull, ports.signal ?? isFull]);
-      return restoreSnapshot(host, { ...repository.value, signal }, { id, path: snapshot.path, isSparse }, directory);
+      return restoreSnapshot(host, { ...repository.value, signal }, { id, path, isSparse }, directory);
     });
   };
 }

@@ -45,6 +45,7 @@ import { createRollbackNetworkWatcher } from "../upgrade/network-blame.ts";
 import { createSpaceWatcher } from "../space/watch.ts";
 import { createMissingVolumeWatcher } from "../volumes/missing-watch.ts";
 import { createVolumePlacementWatcher } from "../volumes/placement-watch.ts";
+import { createStageWatcher } from "../volume-backup/stage-cleanup.ts";
 import { createUpsWatcher } from "./ups-watch.ts";
 import { createVipInterfaceWatcher } from "./vip-interface-watch.ts";
 import { createVipWatcher } from "./vip-watch.ts";
@@ -104,6 +105,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       emit,
       isNeeded: () => mayHavePeers() && document()?.volumes !== undefined,
     }),
+    stages: createStageWatcher({ host, state, emit }),
     lateDisks: createLateDiskWatcher({ ...daemon, ...ports("late-disks.json"), document: inServiceDocument }),
     overlays: createOverlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),
     vip: createVipWatcher({ ...ports("vip.json"), document: inServiceDocument }),

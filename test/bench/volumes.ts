@@ -1,14 +1,24 @@
 /** Benchmarks the backup and restore of volume data on a container node, for each case in CORIUM_BENCH_VOLUMES. */
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { createContainerTestLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
+import { runProgramOrThrow } from "../../sandbox/container/process.ts";
 import { installRunc, startContainer } from "../container/pause/runc.ts";
 import { isPrerequisiteMet } from "../runner/needs.ts";
 import { type Benchmark, formatGoalResult } from "./model.ts";
-import { BENCH_DIRECTORY, CHANGED_MIB, DATA_DIRECTORY, MIB, type TaskMeasurement } from "./volumes/model.ts";
+import {
+  BENCH_DIRECTORY,
+  CHANGED_MIB,
+  DATABASE_CHANGED_MIB,
+  DATA_DIRECTORY,
+  MIB,
+  type TaskMeasurement,
+} from "./volumes/model.ts";
 
-const CASES = (process.env["CORIUM_BENCH_VOLUMES"] ?? "1GiB,10000files,100000files,pause").split(",");
-const GOALS = { ratio: 1.2, peakMib: 300, pauseMs: 5000 } as const;
+const CASES = (process.env["CORIUM_BENCH_VOLUMES"] ?? "1GiB,10000files,100000files,pause,1GiB-database").split(",");
+const GOALS = { ratio: 1.2, peakMib: 300, pauseMs: 5000, databasePauseMs: 3000 } as const;
+const FILESYSTEMS = ["ext4", "xfs"] as const;
 const SMALL_FILE_BYTES = 4096;
 const TASK_TIMEOUT_MS = 3_600_000;
 
@@ -26,8 +36,8 @@ const formatSeconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
 const runScript = (node: ContainerNode, script: string): Promise<string> =>
   node.shell.must(`cd ${BENCH_DIRECTORY} && ${script}`, TASK_TIMEOUT_MS);
 
-const runTask = async (node: ContainerNode, task: string): Promise<TaskMeasurement> =>
-  JSON.parse(await runScript(node, `BUN_BE_BUN=1 corium task.main.js ${task}`)) as TaskMeasurement;
+const runTask = async (node: ContainerNode, task: string, path = DATA_DIRECTORY): Promise<TaskMeasurement> =>
+  JSON.parse(await runScript(node, `BENCH_DATA=${path} BUN_BE_BUN=1 corium task.main.js ${task}`)) as TaskMeasurement;
 
 /** Every backup starts from a copy of one empty repository, because `restic init` varies the cost of opening its key. */
 const resetRepository = (node: ContainerNode): Promise<string> =>
@@ -60,7 +70,8 @@ async function* measureTransfers(node: ContainerNode, name: string): AsyncIterab
   await resetRepository(node);
   yield formatComparison("live backup", await runTask(node, "live"), [first, tag]);
   await resetRepository(node);
-  yield formatComparison("paused backup", await runTask(node, "paused"), [first, second, tag]);
+  const paused = await runTask(node, "paused");
+  yield formatComparison(`paused backup${paused.isStaged ? ", staged" : ""}`, paused, [first, second, tag]);
   await runScript(node, "rm -rf data/* cache && sync -f .");
   const bare = [await runTask(node, "restic restore --no-lock --target=restored latest"), await runTask(node, "flush")];
   await runScript(node, "rm -rf restored cache && sync -f .");
@@ -78,25 +89,69 @@ async function* measurePauses(node: ContainerNode): AsyncIterable<string> {
   }
 }
 
+const databasePath = (filesystem: string): string => `${BENCH_DIRECTORY}/${filesystem}/data`;
+
+async function* measureDatabase(node: ContainerNode, name: string): AsyncIterable<string> {
+  const gib = Number.parseInt(name, 10);
+  yield `the pause of a database of ${gib} GiB, with ${DATABASE_CHANGED_MIB} MiB of scattered changes and 10 Mbit/s`;
+  await resetRepository(node);
+  await runTask(node, `create ${gib} ${1024 * MIB}`, databasePath("ext4"));
+  await runTask(node, "live", databasePath("ext4"));
+  await runScript(node, "cp -a ext4/data/. xfs/data && sync -f xfs");
+  for (const filesystem of FILESYSTEMS) {
+    const { pausedMs, isStaged } = await runTask(node, "database", databasePath(filesystem));
+    if (pausedMs === 0) throw new Error("the container was not paused");
+    const goal = formatGoalResult(pausedMs < GOALS.databasePauseMs, `under ${formatSeconds(GOALS.databasePauseMs)}`);
+    const hasGoal = gib === 1 || filesystem === "xfs";
+    yield `  ${filesystem}: ${formatSeconds(pausedMs)}, ${isStaged ? "staged" : "not staged"}${hasGoal ? `; ${goal}` : ""}`;
+    await runScript(node, `rm -rf ${filesystem}/data/* && sync -f ${filesystem}`);
+  }
+}
+
+/** Mounts a sparse image of each filesystem, and returns the mount points. A container cannot do that itself. */
+async function mountFilesystems(directory: string): Promise<readonly string[]> {
+  const gib = Math.max(0, ...CASES.map((name) => (name.endsWith("database") ? Number.parseInt(name, 10) : 0)));
+  const points = gib === 0 ? [] : FILESYSTEMS.map((type) => [type, join(directory, type)] as const);
+  for (const [type, point] of points) {
+    mkdirSync(point, { recursive: true });
+    await runProgramOrThrow(["truncate", `--size=${4 * gib}G`, `${point}.img`]);
+    await runProgramOrThrow([`mkfs.${type}`, "-q", `${point}.img`]);
+    await runProgramOrThrow(["mount", "-o", "loop", `${point}.img`, point]);
+    mkdirSync(join(point, "data"));
+  }
+  return points.map(([, point]) => point);
+}
+
+function measure(node: ContainerNode, name: string): AsyncIterable<string> {
+  if (name === "pause") return measurePauses(node);
+  return name.endsWith("database") ? measureDatabase(node, name) : measureTransfers(node, name);
+}
+
 export const volumesBenchmark: Benchmark = {
   name: "volumes",
   title: "backup and restore of a volume on a container node, against the same calls to bare restic",
   async run() {
-    const invalid = CASES.find((name) => !/^([1-9]\d*(GiB|files)|pause)$/.test(name));
+    const invalid = CASES.find((name) => !/^([1-9]\d*(GiB|files|GiB-database)|pause)$/.test(name));
     if (invalid !== undefined)
       throw new Error(`CORIUM_BENCH_VOLUMES: invalid case "${invalid}"; expected a list such as 10GiB,5000files,pause`);
-    if (!["root", "runc"].every(isPrerequisiteMet)) return ["not measured: it needs root and runc"];
+    if (!["root", "runc", "mkfs.xfs"].every(isPrerequisiteMet))
+      return ["not measured: it needs root, runc and mkfs.xfs"];
     const lab = await createContainerTestLab();
+    let mounted: readonly string[] = [];
     try {
-      const node = await lab.boot("bench", 11);
+      const node = lab.create("bench", 11);
       const outdir = join(node.directory, BENCH_DIRECTORY);
+      mounted = await mountFilesystems(outdir);
+      await node.start();
       await Bun.build({ entrypoints: [join(import.meta.dir, "volumes/task.main.ts")], target: "bun", outdir });
       await runTask(node, "restic init");
       const lines = [await runScript(node, "mv repository empty && mkdir data && restic version")];
       installRunc(node);
       await startContainer(node, "writer", DATA_DIRECTORY, "rw");
+      for (const type of mounted.length > 0 ? FILESYSTEMS : [])
+        await startContainer(node, type, databasePath(type), "rw");
       for (const name of CASES) {
-        for await (const line of name === "pause" ? measurePauses(node) : measureTransfers(node, name)) {
+        for await (const line of measure(node, name)) {
           lines.push(line);
           // A run takes many minutes, so a terminal shows its progress.
           process.stderr.write(`${line}\n`);
@@ -104,6 +159,7 @@ export const volumesBenchmark: Benchmark = {
       }
       return lines;
     } finally {
+      for (const point of mounted) await runProgramOrThrow(["umount", "--lazy", point]);
       await lab.close();
     }
   },

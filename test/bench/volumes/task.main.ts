@@ -1,25 +1,35 @@
 /** Runs one task of the volumes benchmark on a node, in a process of its own, and prints its measurement as JSON. */
 import { randomBytes } from "node:crypto";
-import { appendFileSync, closeSync, mkdirSync, openSync, statSync, writeSync } from "node:fs";
+import { appendFileSync, closeSync, mkdirSync, openSync, readdirSync, statSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
 import { parseDocument } from "../../../config/load.ts";
 import { RUNC_ARGV } from "../../../k0s/pods/freezer.ts";
-import type { Exec } from "../../../lib/core/ports.ts";
+import type { Host } from "../../../lib/core/ports.ts";
 import { Secret } from "../../../lib/core/secret.ts";
 import { createRealHost } from "../../../lib/host/real.ts";
 import { restoreSnapshot } from "../../../restic/calls.ts";
 import { readChildPids, readFileOrEmpty, runProgramOrThrow } from "../../../sandbox/container/process.ts";
 import { copySource } from "../../../supervisor/volume-backup/copy-source.ts";
 import type { CopyConsistency } from "../../../supervisor/volume-backup/model.ts";
+import { createStageSpaceCheck } from "../../../supervisor/volume-backup/stage-space.ts";
 import { putInPlace } from "../../../supervisor/volume-restore/put-in-place.ts";
-import { BENCH_DIRECTORY, CHANGED_MIB, DATA_DIRECTORY, MIB, type TaskMeasurement } from "./model.ts";
+import {
+  BENCH_DIRECTORY,
+  CHANGED_MIB,
+  DATABASE_CHANGED_MIB,
+  DATA_DIRECTORY,
+  MIB,
+  type TaskMeasurement,
+} from "./model.ts";
 import { unwrap } from "../../support/unwrap.ts";
 
 const PAGE_BYTES = 4096;
 const DEFAULT_MAX_PAUSE_MS = 20_000;
 const UNLIMITED_MS = 3_600_000;
+const SLOW_LINK_KIB_PER_SECOND = Math.round(10e6 / 8 / 1024);
 
 const [task = "", ...args] = process.argv.slice(2);
+const path = process.env["BENCH_DATA"] ?? DATA_DIRECTORY;
 const host = createRealHost();
 const env = { RESTIC_CACHE_DIR: `${BENCH_DIRECTORY}/cache`, TMPDIR: BENCH_DIRECTORY };
 const repository = {
@@ -29,9 +39,14 @@ const repository = {
   env,
 };
 const { document } = parseDocument("role: single", { nowMs: 0 });
-let pausedMs = 0;
+if (document === undefined) throw new Error("the benchmark's document is invalid");
+let [pausedMs, isStaged] = [0, false];
+const staging = {
+  findShortage: unwrap(await createStageSpaceCheck(host, document, path)),
+  record: () => void (isStaged = true),
+};
 
-const pathOfFile = (index: number): string => `${DATA_DIRECTORY}/${Math.floor(index / 100)}/${index}`;
+const pathOfFile = (index: number): string => `${path}/${Math.floor(index / 100)}/${index}`;
 
 /** Hexadecimal text compresses to half its size, and no two chunks are equal. */
 const createContent = (bytes: number): string => randomBytes(bytes / 2).toString("hex");
@@ -44,20 +59,62 @@ function createFiles(count: number, bytesEach: number): void {
   }
 }
 
-/** Overwrites every `stride`th page, from the first file on, until CHANGED_MIB have changed. */
-function changePages(stride: number): void {
+/** Overwrites every `stride`th page, from page `first` on, until `mib` have changed. */
+function changePages(stride: number, mib = CHANGED_MIB, first = 0): void {
   const fileBytes = statSync(pathOfFile(0)).size;
-  for (let offset = 0; offset < CHANGED_MIB * MIB * stride; offset += PAGE_BYTES * stride) {
+  for (let offset = first * PAGE_BYTES; offset < mib * MIB * stride; offset += PAGE_BYTES * stride) {
     const file = openSync(pathOfFile(Math.floor(offset / fileBytes)), "r+");
     writeSync(file, createContent(PAGE_BYTES), offset % fileBytes);
     closeSync(file);
   }
 }
 
-async function backUp(consistency: CopyConsistency, maxPauseMs: number, exec: Exec = host.exec): Promise<void> {
-  const source = { kind: "directory", name: DATA_DIRECTORY } as const;
-  const request = { source, path: DATA_DIRECTORY, hostname: "bench", consistency, maxPauseMs };
-  ({ pausedMs } = unwrap(await copySource({ ...host, exec }, repository, request)));
+function copy(consistency: CopyConsistency, maxPauseMs: number, on: Host, signal?: AbortSignal) {
+  const source = { kind: "directory", name: path } as const;
+  const request = { source, path, hostname: "bench", consistency, maxPauseMs, staging };
+  return copySource(on, { ...repository, ...(signal && { signal }) }, request);
+}
+
+async function backUp(consistency: CopyConsistency, maxPauseMs: number, on: Host = host): Promise<void> {
+  ({ pausedMs } = unwrap(await copy(consistency, maxPauseMs, on)));
+}
+
+/** Returns a host that calls `change` at the first call to runc, which comes just before the pause. */
+function changeBeforePause(change: () => void): Host {
+  let runcCalls = 0;
+  const exec: Host["exec"] = (request) => {
+    if (request.argv[0] === RUNC_ARGV[0] && runcCalls++ === 0) change();
+    return host.exec(request);
+  };
+  return { ...host, exec };
+}
+
+/** Half of the changes come before the backup, and half just before its pause. It is stopped when the pause ends. */
+async function measureDatabasePause(): Promise<void> {
+  const sizeMib = (readdirSync(dirname(pathOfFile(0))).length * statSync(pathOfFile(0)).size) / MIB;
+  const halfMib = DATABASE_CHANGED_MIB / 2;
+  const stride = Math.floor(sizeMib / halfMib);
+  changePages(stride, halfMib);
+  const changing = changeBeforePause(() => changePages(stride, halfMib, Math.floor(stride / 2)));
+  const resumed = new AbortController();
+  let frozenMs = 0;
+  const exec: Host["exec"] = (request) => {
+    if (request.argv[0] === "systemd-run") frozenMs = performance.now();
+    const limit = request.argv[0] === "restic" ? [`--limit-upload=${SLOW_LINK_KIB_PER_SECOND}`] : [];
+    return changing.exec({ ...request, argv: request.argv.toSpliced(1, 0, ...limit) });
+  };
+  const stop: Host["systemd"]["stop"] = (unit) =>
+    host.systemd.stop(unit).finally(() => {
+      pausedMs = performance.now() - frozenMs;
+      resumed.abort();
+    });
+  const copied = await copy(
+    "paused",
+    UNLIMITED_MS,
+    { ...host, exec, systemd: { ...host.systemd, stop } },
+    resumed.signal,
+  );
+  if (!resumed.signal.aborted) unwrap(copied);
 }
 
 const TASKS: Readonly<Record<string, () => unknown>> = {
@@ -70,20 +127,17 @@ const TASKS: Readonly<Record<string, () => unknown>> = {
   flush: () => runProgramOrThrow(["sync", "--file-system", BENCH_DIRECTORY], UNLIMITED_MS),
   live: () => backUp("live", DEFAULT_MAX_PAUSE_MS),
   paused: () => backUp("paused", DEFAULT_MAX_PAUSE_MS),
-  change() {
-    let runcCalls = 0;
-    return backUp("paused", UNLIMITED_MS, (request) => {
-      // The first call to runc comes after the live pass and before the pause.
-      if (request.argv[0] === RUNC_ARGV[0] && runcCalls++ === 0) changePages(Number(args[0]));
-      return host.exec(request);
-    });
-  },
+  change: () =>
+    backUp(
+      "paused",
+      UNLIMITED_MS,
+      changeBeforePause(() => changePages(Number(args[0]))),
+    ),
+  database: measureDatabasePause,
   async restore() {
-    if (document === undefined) throw new Error("the benchmark's document is invalid");
-    const path = `${BENCH_DIRECTORY}/restored`;
-    const download = (staging: string) =>
-      restoreSnapshot(host, repository, { id: "latest", path: DATA_DIRECTORY }, staging);
-    unwrap(await putInPlace(host, document, { name: path, path }, { download, mayOverwrite: false }));
+    const restored = `${BENCH_DIRECTORY}/restored`;
+    const download = (target: string) => restoreSnapshot(host, repository, { id: "latest", path }, target);
+    unwrap(await putInPlace(host, document, { name: restored, path: restored }, { download, mayOverwrite: false }));
   },
 };
 
@@ -100,5 +154,5 @@ const startedMs = performance.now();
 await run();
 const wallMs = performance.now() - startedMs;
 clearInterval(sampler);
-const measurement: TaskMeasurement = { wallMs, pausedMs, childPeakMib, ownPeakMib: readPeakMib(process.pid) };
+const measurement: TaskMeasurement = { wallMs, pausedMs, isStaged, childPeakMib, ownPeakMib: readPeakMib(process.pid) };
 process.stdout.write(JSON.stringify(measurement));

@@ -7,13 +7,15 @@ import { eventually } from "../harness/eventually.ts";
 import { listPausedContainers, waitUntilResumed } from "../pause/hold-pause.ts";
 import { getShopNode, waitForRowAfter } from "./shop.ts";
 
-/** Replaces restic with a script that hangs during a pause, as a dead destination would. */
-const HANG_DURING_PAUSE = [
-  "cp /usr/bin/restic /var/tmp/restic",
-  `printf '%s\\n' '#!/bin/sh' 'systemctl -q is-active "corium-pause-*" && exec sleep 600' 'exec /var/tmp/restic "$@"' >/var/tmp/hang`,
-  "chmod +x /var/tmp/hang",
-  "mount --bind /var/tmp/hang /usr/bin/restic",
-].join(" && ");
+/** Replaces restic and cp with scripts that hang during a pause, as a dead destination or disk would. */
+const HANG_DURING_PAUSE = ["restic", "cp"]
+  .flatMap((program) => [
+    `cp /usr/bin/${program} /var/tmp/${program}`,
+    `printf '%s\\n' '#!/bin/sh' 'systemctl -q is-active "corium-pause-*" && exec sleep 600' 'exec /var/tmp/${program} "$@"' >/var/tmp/hang-${program}`,
+    `chmod +x /var/tmp/hang-${program}`,
+    `mount --bind /var/tmp/hang-${program} /usr/bin/${program}`,
+  ])
+  .join(" && ");
 
 const cctl = (site: LifeSite, ...words: string[]): Promise<string> =>
   runCctlOrThrow(site.lab.operator, [...words, getShopNode(site).name]);
@@ -53,6 +55,6 @@ export async function expectInterruptedCopiesDiscarded(site: LifeSite): Promise<
     await waitForRowAfter(site, await waitForRowAfter(site, 0));
   }
   expect((await readStatus(site)).volumes[0]?.good).toEqual(good);
-  await node.shell.must("umount /usr/bin/restic");
+  await node.shell.must("umount /usr/bin/restic /usr/bin/cp");
   expect(await cctl(site, "volume", "backup")).toContain("copied, paused for");
 }

@@ -36,7 +36,6 @@ DefaultDependencies=no
 [Service]
 WorkingDirectory=/var/${unit}
 Environment=BUN_BE_BUN=1
-RestrictSUIDSGID=yes
 StandardError=append:/var/${unit}/result
 ExecStart=/usr/bin/corium hold-pause.main.js ${directory} ${mode}
 `;
