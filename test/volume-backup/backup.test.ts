@@ -129,3 +129,23 @@ test("follows no symbolic link, and copies the other directories when some are r
   ]);
   expect(await node.restoreRows(odd)).toEqual(["1"]);
 });
+
+test("leaves out the claims and files that the document excludes, and applies a claim's own settings", async () => {
+  const overrides = [{ name: "shop/d*", consistency: "paused", excludeFiles: ["/log", "[x]"] }];
+  const node = createVolumeNode({ volumes: { exclude: ["*/cache"], excludeFiles: ["*.tmp", "volumes"], overrides } });
+  for (const claim of ["db", "photos", "cache"]) {
+    mkdirSync(`${node.pathOf(claim)}/sub`, { recursive: true });
+    for (const file of ["x", "[x]", "a.tmp", "log", "sub/b.tmp", "sub/log"]) node.write(claim, "1", file);
+  }
+  expect(await node.run()).toBe("ok");
+  const listFiles = async (claim: string) =>
+    (await node.restoreAll(claim)).flatMap((cwd) => [...new Bun.Glob("**").scanSync({ cwd })].toSorted());
+  expect(await listFiles("db")).toEqual(["sub/log", "x"]);
+  expect(await listFiles("photos")).toEqual(["[x]", "log", "sub/log", "x"]);
+  expect(await listFiles("cache")).toEqual([]);
+  expect((await node.status()).volumes).toMatchObject([
+    { name: "shop/cache", isExcluded: true },
+    { name: "shop/db", good: { consistency: "paused" } },
+    { name: "shop/photos", good: { consistency: "live" } },
+  ]);
+});

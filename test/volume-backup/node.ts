@@ -1,6 +1,6 @@
 /** A node for volume backups with real files and the real restic, but without pods or systemd. It needs root. */
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
 import { decryptAgeStream } from "../../lib/archive/age.ts";
 import { collectStream, streamFromChunks } from "../../lib/archive/stream.ts";
 import { formatErrorOnOneLine } from "../../lib/core/app-error.ts";
@@ -24,7 +24,11 @@ import { writeCheapKey } from "./cheap-key.ts";
 
 const real = createRealHost({ path: process.env["PATH"] ?? "" });
 export const operator = await generateBackupKeyPair();
-export const execReal: Exec = real.exec;
+let resticProgram = "restic";
+/** Makes this process run another restic than the host's. */
+export const useRestic = (program: string): void => void (resticProgram = program);
+export const execReal: Exec = (request) =>
+  real.exec(request.argv[0] === "restic" ? { ...request, argv: request.argv.with(0, resticProgram) } : request);
 
 export const resticCommandOf = ({ argv }: ExecRequest): string | undefined =>
   argv[0] === "restic" ? argv.slice(1).find((word) => !word.startsWith("-")) : undefined;
@@ -64,6 +68,8 @@ async function initQuickly(request: ExecRequest, path: string): Promise<ExecResu
   return print("");
 }
 
+type ExecHook = ((request: ExecRequest) => Promise<ExecResult> | undefined) | undefined;
+
 export interface NodeSettings {
   /** Fields of `backup.volumes`. */
   readonly volumes?: object;
@@ -73,13 +79,13 @@ export interface NodeSettings {
 
 export function createVolumeNode(settings: NodeSettings = {}, disk: string = mountTemporaryDisk()) {
   const [root, state] = [mountTemporaryDisk(), createInMemoryState()];
-  const hooks: { restic?: ((request: ExecRequest) => Promise<ExecResult> | undefined) | undefined } = {};
+  const hooks: { restic?: ExecHook; other?: ExecHook } = {};
   const exec: Exec = (request) => {
     const [program, repository = ""] = request.argv;
     if (program === "findmnt") return print(JSON.stringify({ filesystems: [{ target: disk }] }));
     if (program === "systemd-analyze") return print("Next elapse: Thu 2099-01-01 00:00:00 UTC");
     const isLocalInit = resticCommandOf(request) === "init" && repository.startsWith("--repo=/");
-    const hooked = program === "restic" ? hooks.restic?.(request) : undefined;
+    const hooked = (program === "restic" ? hooks.restic : hooks.other)?.(request);
     return hooked ?? (isLocalInit ? initQuickly(request, repository.replace("--repo=", "")) : execReal(request));
   };
   const host = { ...real, exec, files: { ...real.files }, large: { ...real.large } };
@@ -107,12 +113,26 @@ export function createVolumeNode(settings: NodeSettings = {}, disk: string = mou
     );
   }
 
+  /** Restores every good copy of a claim or directory, newest first, and returns their paths. */
+  async function restoreAll(name: string, key?: Secret): Promise<readonly string[]> {
+    const [out, restored] = [mountTemporaryDisk(), [] as string[]];
+    for (const repository of await openAll(key)) {
+      for (const copy of selectGoodCopies(orderSnapshots(must(await listSnapshots(real, repository)), Infinity))) {
+        if (copy.source.name.endsWith(name))
+          restored.push(must(await restoreSnapshot(real, repository, copy, `${out}/${copy.id}`)));
+      }
+    }
+    return restored;
+  }
+
   return {
     root,
     disk,
     host,
     state,
     hooks,
+    ports,
+    document,
     pathOf,
     configure,
     openAll,
@@ -127,17 +147,11 @@ export function createVolumeNode(settings: NodeSettings = {}, disk: string = mou
       const result = await runVolumeTask({ ...ports, signal }, { task, id: real.random.uuid() });
       return result.ok ? "ok" : formatErrorOnOneLine(result.error);
     },
-    /** Restores every good copy of a claim or directory, newest first, and returns the file `rows` of each. */
-    async restoreRows(name: string, key?: Secret): Promise<readonly string[]> {
-      const rows: string[] = [];
-      for (const repository of await openAll(key)) {
-        for (const copy of selectGoodCopies(orderSnapshots(must(await listSnapshots(real, repository)), Infinity))) {
-          if (!copy.source.name.endsWith(name)) continue;
-          rows.push(readFileSync(`${must(await restoreSnapshot(real, repository, copy, `${root}/out`))}/rows`, "utf8"));
-          rmSync(`${root}/out`, { recursive: true });
-        }
-      }
-      return rows;
-    },
+    restoreAll,
+    /** Returns the file `rows` of every good copy, newest first. */
+    restoreRows: async (name: string, key?: Secret): Promise<readonly string[]> =>
+      (await restoreAll(name, key)).map((path) => readFileSync(`${path}/rows`, "utf8")),
   };
 }
+
+export type VolumeNode = ReturnType<typeof createVolumeNode>;
