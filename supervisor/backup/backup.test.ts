@@ -1,8 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { EXAMPLE_AGE_RECIPIENT } from "../../config/age-key.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { K0S_BACKUP_UNIT } from "../../k0s/backup.ts";
-import { formatError } from "../../lib/core/app-error.ts";
 import { SITE_CA_PATH } from "../../lib/core/paths.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import type { CertificateAndKey } from "../../lib/pki/model.ts";
@@ -15,7 +13,16 @@ import {
   type FakeBackups,
 } from "../../test/support/fake-backups.ts";
 import { TEST_S3_CREDENTIALS, type FakeS3Server, startFakeS3Server } from "../../test/support/s3-server.ts";
-import { decryptSampleBackup, generateBackupKeyPair } from "../../test/support/sample-backup.ts";
+import { decryptSampleBackup } from "../../test/support/sample-backup.ts";
+import {
+  advanceClock,
+  ann,
+  BACKUP_DIR,
+  createNode,
+  DISK,
+  readBackupStatus,
+  runNextDay,
+} from "../../test/support/scheduled-backups.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { CLOCK_SUSPECT_PATH } from "../node/clock-problem.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
@@ -23,25 +30,7 @@ import { removeStaleBackupStaging } from "./staging-cleanup.ts";
 import { createBackupWithinOperation } from "./create.ts";
 import { ON_DEMAND_BACKUP_DIR } from "./model.ts";
 import { SCHEDULED_BACKUP_MAX_WAIT_MS, runScheduledBackup } from "./operation.ts";
-import { createBackupStatusReader } from "./status.ts";
 import { listStoredBackups } from "./stored.ts";
-
-const ann = await generateBackupKeyPair();
-const BACKUP_DIR = "/srv/data/backups";
-const DISK = "disks: [{name: data, device: {serial: S1}, mountPoint: /srv/data}]\n";
-
-const createNode = (extraYaml = `path: ${BACKUP_DIR}, keep: 2`, role = "single"): FakeBackups =>
-  createBackupTestNode(`role: ${role}\n${DISK}backup: {enabled: true, recipients: [${ann.recipient}], ${extraYaml}}\n`);
-
-const advanceClock = ({ host }: FakeBackups, ms: number): void => host.setNow(host.clock.nowMs() + ms);
-
-/** Runs the scheduled backup one day later. Returns `good` or the error message. */
-async function runNextDay(node: FakeBackups): Promise<string> {
-  advanceClock(node, DAY_MS);
-  const result = await runScheduledBackup(node.ports, new AbortController().signal);
-  expect(node.host.paths().filter((path) => path.includes("backup-staging"))).toEqual([]);
-  return result.ok ? "good" : formatError(result.error);
-}
 
 const parseBackupDays = (names: Iterable<string>): readonly string[] =>
   [...names].flatMap((name) => /corium-n1(?:_seq\d+)?-\w{8}-2026(\d{4})T[\d.]+Z\.tar\.age$/.exec(name)?.[1] ?? []);
@@ -51,8 +40,6 @@ async function listDaysNewestFirst({ ports }: FakeBackups): Promise<readonly str
   if (document === undefined) throw new Error("the node has no document");
   return parseBackupDays((await listStoredBackups(ports, document)).backups.map(({ name }) => name));
 }
-const readBackupStatus = ({ ports }: FakeBackups) =>
-  createBackupStatusReader(ports)(createCurrentDocumentReader(ports.state)()?.document);
 
 async function openFirstBackup({ host }: FakeBackups, directory = BACKUP_DIR) {
   const [name = ""] = host.paths(directory);
@@ -409,73 +396,6 @@ describe("an S3 bucket", () => {
     const { operations, events } = node.ports.state;
     expect(JSON.stringify([operations.list(), events.last()])).not.toMatch(/a-wrong-secret|of-the-test/);
   });
-});
-
-describe("the backup status", () => {
-  test("reports a failure until the next successful backup", async () => {
-    const node = createNode();
-    await runNextDay(node);
-    node.refusal = "etcd is not well";
-    await runNextDay(node);
-    expect(await readBackupStatus(node)).toMatchObject({
-      good: { at: "2026-01-02T00:00:00.000Z" },
-      problem: expect.stringContaining("failed at 2026-01-03T00:00:00Z: k0s backup failed: etcd is not well"),
-    });
-    node.refusal = undefined;
-    expect(node.host.unitTable.get(K0S_BACKUP_UNIT)?.activeState).toBe("inactive");
-    await runNextDay(node);
-    expect(await readBackupStatus(node)).not.toHaveProperty("problem");
-  });
-
-  test("reports a missed backup two hours after it was due, including the first one", async () => {
-    const node = createNode();
-    advanceClock(node, DAY_MS + 2 * 3_600_000);
-    expect(await readBackupStatus(node)).toEqual({ schedule: "daily", due: "2026-01-02T00:00:00Z" });
-    advanceClock(node, 1);
-    expect((await readBackupStatus(node))?.problem).toStartWith(
-      "the backup due at 2026-01-02T00:00:00Z was not created",
-    );
-    await runNextDay(node);
-    expect(await readBackupStatus(node)).not.toHaveProperty("problem");
-  });
-
-  test("reports a missed backup although the last one is dated in the future", async () => {
-    const node = createNode();
-    advanceClock(node, 300 * DAY_MS);
-    await runNextDay(node);
-    advanceClock(node, -301 * DAY_MS);
-    await node.host.clock.sleep(2 * DAY_MS);
-    expect((await readBackupStatus(node))?.problem).toStartWith("the backup due at 2026-01-02T00:00:00Z");
-  });
-
-  test("reports a last backup that is dated in the future, until the next one", async () => {
-    const node = createNode();
-    advanceClock(node, 300 * DAY_MS);
-    await runNextDay(node);
-    advanceClock(node, -301 * DAY_MS);
-    expect((await readBackupStatus(node))?.problem).toStartWith("the last backup is dated 2026-10-29T00:00:00Z");
-    await runNextDay(node);
-    expect(await readBackupStatus(node)).not.toHaveProperty("problem");
-  });
-
-  test("computes the due time from when the schedule changed, not from the last backup", async () => {
-    const node = createNode();
-    await runNextDay(node);
-    advanceClock(node, 9 * DAY_MS);
-    node.host.put("/var/lib/corium/etc/systemd/system/corium-backup.timer", "");
-    expect(await readBackupStatus(node)).not.toHaveProperty("problem");
-  });
-
-  test.each(["", `, recipients: [${EXAMPLE_AGE_RECIPIENT}]`])(
-    "reports that there is no usable encryption key%s",
-    async (extraYaml) => {
-      const node = createBackupTestNode(`role: single\nbackup: {enabled: true${extraYaml}}\n`);
-      expect((await readBackupStatus(node))?.problem).toMatch(
-        /no encryption key is configured; add the public key from `cctl backup key`/,
-      );
-      expect(await runNextDay(node)).toContain("no encryption key is configured");
-    },
-  );
 });
 
 test("a backup inside another operation adds its steps, leaves that operation running and does not affect scheduled backups", async () => {
