@@ -52,3 +52,7 @@ export function isHelperOfOtherVolume(namespace: string, pod: string, path: stri
   const volume = /^helper-(?:pod-)?(?:create|delete)-(pvc-.+)$/.exec(pod)?.[1];
   return namespace === PROVISIONER_NAMESPACE && volume !== undefined && volume !== parseVolumeDirectory(path)?.volume;
 }
+
+/** Backups and restores keep their temporary copies in directories with these names, beside the volumes. */
+export const BACKUP_STAGE_NAME = ".corium-stage";
+export const RESTORE_STAGING_NAME = ".corium-restore";

@@ -2,7 +2,12 @@
 import { basename, dirname } from "node:path";
 import type { SpaceConsumer } from "../../api/space.ts";
 import { INCOMING_IMAGES_DIRECTORY, K0S_DATA_DIR, K0S_IMAGES_DIR } from "../../k0s/paths.ts";
-import { formatClaimName, parseVolumeDirectory } from "../../k0s/volumes/model.ts";
+import {
+  BACKUP_STAGE_NAME,
+  RESTORE_STAGING_NAME,
+  formatClaimName,
+  parseVolumeDirectory,
+} from "../../k0s/volumes/model.ts";
 import { parseBackupFileName } from "../../lib/archive/names.ts";
 import {
   findInnermost,
@@ -33,8 +38,8 @@ export type DataLayout = readonly DataDirectory[];
 
 /** Backups and restores keep copies in these, beside the volumes and named directories. One may be the only copy. */
 const NOTE_BY_STAGING_NAME: ReadonlyMap<string, string> = new Map([
-  [".corium-stage", "a backup's temporary copy"],
-  [".corium-restore", "a restore's temporary copy"],
+  [BACKUP_STAGE_NAME, "a backup's temporary copy"],
+  [RESTORE_STAGING_NAME, "a restore's temporary copy"],
 ]);
 
 type Kind = SpaceConsumer["kind"];

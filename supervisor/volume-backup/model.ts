@@ -1,6 +1,7 @@
 /** Defines the layout of a destination for volume backups, and the tags that say what a snapshot holds. */
 import { basename, dirname } from "node:path";
 import type { Document } from "../../config/document.ts";
+import { BACKUP_STAGE_NAME } from "../../k0s/volumes/model.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host, S3BucketOpener } from "../../lib/core/ports.ts";
@@ -56,13 +57,11 @@ export function parsePasswordFileName(file: string): { readonly name: string; re
   return name === undefined || node === undefined ? undefined : { name, node };
 }
 
-const STAGE_NAME = ".corium-stage";
-
 /** The stage is beside its directory, so that it is on the same filesystem and out of the pods' reach. */
-export const toStagePath = (path: string): string => `${dirname(path)}/${STAGE_NAME}/${basename(path)}`;
+export const toStagePath = (path: string): string => `${dirname(path)}/${BACKUP_STAGE_NAME}/${basename(path)}`;
 
 export const fromStagePath = (path: string): string | undefined =>
-  basename(dirname(path)) === STAGE_NAME ? `${dirname(dirname(path))}/${basename(path)}` : undefined;
+  basename(dirname(path)) === BACKUP_STAGE_NAME ? `${dirname(dirname(path))}/${basename(path)}` : undefined;
 
 /** What one snapshot holds. */
 export interface CopySource {

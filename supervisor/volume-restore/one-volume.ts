@@ -2,7 +2,7 @@
 import type { RestoreVolumeBody, VolumeRestorePlan, VolumeSnapshot } from "../../api/volume-restore.ts";
 import type { Document } from "../../config/document.ts";
 import { listLocalVolumes } from "../../k0s/volumes/list.ts";
-import { volumesDirectory } from "../../k0s/volumes/model.ts";
+import { RESTORE_STAGING_NAME, volumesDirectory } from "../../k0s/volumes/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
@@ -11,7 +11,7 @@ import { readPredecessorNames, readVolumeRestoreRecord } from "../../state/volum
 import type { RepositoryDependencies } from "../volume-backup/model.ts";
 import { readRepositoryIdentity } from "../volume-backup/records.ts";
 import { type Catalog, readCatalog } from "./catalog.ts";
-import { STAGING_NAME, checkTargetWritable, hasExistingData, listIfPresent } from "./put-in-place.ts";
+import { checkTargetWritable, hasExistingData, listIfPresent } from "./put-in-place.ts";
 import {
   type RestoreTarget,
   isNamedDirectory,
@@ -46,7 +46,7 @@ export async function listOwnTargets(host: Host, document: Document): Promise<Re
   const directory = volumesDirectory(document);
   const volumes = await listLocalVolumes(host, document);
   if (!volumes.ok) return volumes;
-  const staged = directory === undefined ? ok([]) : await listIfPresent(host, `${directory}/${STAGING_NAME}`);
+  const staged = directory === undefined ? ok([]) : await listIfPresent(host, `${directory}/${RESTORE_STAGING_NAME}`);
   if (!staged.ok) return staged;
   const paths = [
     ...volumes.value.map(({ path }) => path),

@@ -14,13 +14,13 @@ import type { Document } from "../../config/document.ts";
 import { findMissingMountPoint } from "../../config/mount-points.ts";
 import { listDirectoryUsers } from "../../k0s/pods/directory-users.ts";
 import { type MountTableEntry, containsLocation, locatePath, readMountTable } from "../../k0s/pods/mounts.ts";
+import { RESTORE_STAGING_NAME } from "../../k0s/volumes/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { isAtOrBelow } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type RestoreTarget, isNamedDirectory } from "./select.ts";
 
-export const STAGING_NAME = ".corium-restore";
 const TOOL_TIMEOUT_MS = 60 * 60_000;
 
 type Done = Promise<Result<void, AppError>>;
@@ -28,9 +28,9 @@ type Done = Promise<Result<void, AppError>>;
 /** Downloads a snapshot into an empty directory, and returns the path in it that has the data. */
 export type Download = (directory: string) => Promise<Result<string, AppError>>;
 
-const stagingBeside = (path: string): string => `${dirname(path)}/${STAGING_NAME}/${basename(path)}`;
+const stagingBeside = (path: string): string => `${dirname(path)}/${RESTORE_STAGING_NAME}/${basename(path)}`;
 
-const stagingInside = (path: string): string => `${path}/${STAGING_NAME}/${STAGING_NAME}`;
+const stagingInside = (path: string): string => `${path}/${RESTORE_STAGING_NAME}/${RESTORE_STAGING_NAME}`;
 const fillMarker = (path: string): string => `${dirname(path)}/.corium-filling-${basename(path)}`;
 
 async function isBeingFilled({ files }: Host, path: string): Promise<Result<boolean, AppError>> {
@@ -56,7 +56,7 @@ export async function listIfPresent(
 
 const isHalfSwapped = (names: readonly string[] = []): boolean => names.includes("old") && names.includes("new");
 
-const isData = (name: string): boolean => name !== "lost+found" && name !== STAGING_NAME;
+const isData = (name: string): boolean => name !== "lost+found" && name !== RESTORE_STAGING_NAME;
 
 /** An empty volume counts as data, because only its application can have left it so. An empty directory does not. */
 export async function hasExistingData(host: Host, target: RestoreTarget): Promise<Result<boolean, AppError>> {
@@ -71,7 +71,7 @@ export async function hasExistingData(host: Host, target: RestoreTarget): Promis
     isHalfSwapped(beside.value) ? `${stagingBeside(target.path)}/old` : target.path,
   );
   if (!names.ok) return names;
-  const counts = (name: string): boolean => isData(name) || (name === STAGING_NAME && !isFilling.value);
+  const counts = (name: string): boolean => isData(name) || (name === RESTORE_STAGING_NAME && !isFilling.value);
   return ok(names.value !== undefined && (!isNamedDirectory(target) || names.value.some(counts)));
 }
 
