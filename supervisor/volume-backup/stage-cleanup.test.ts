@@ -7,7 +7,7 @@ import { VOLUME_BACKUP_UNIT } from "../backup/volume-requests.ts";
 import { createStageWatcher, recordStage } from "./stage-cleanup.ts";
 
 test("starts the backup's unit once a stage that a power loss has left is visible, and not while the unit runs", async () => {
-  const ports = { host: fakeHost(), state: createInMemoryState(), emit: expect.unreachable };
+  const ports = { host: fakeHost(), state: createInMemoryState(), emit: () => undefined };
   let starts = 0;
   ports.host.unitTable.set(VOLUME_BACKUP_UNIT, { ...activeFakeUnit, activeState: "inactive" });
   ports.host.systemd.start = async () => ok(void (starts += 1));

@@ -31,9 +31,9 @@ function createSite(name: string, disk?: string) {
   const [volumes, lastGood, repositories] = [[`pvc-${name}_shop_db`], new Map<string, string>(), new Set<unknown>()];
   function createMachine(): VolumeNode {
     const machine = createVolumeNode({ volumes: { keep: 1 } }, disk);
-    const { readText } = machine.host.files;
+    const files = { ...machine.host.files };
     machine.host.files.readText = async (path, options) =>
-      path.endsWith("/pki/ca.crt") ? ok(authority) : readText(path, options);
+      path.endsWith("/pki/ca.crt") ? ok(authority) : files.readText(path, options);
     disk = machine.disk;
     return machine;
   }
