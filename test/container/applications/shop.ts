@@ -131,12 +131,16 @@ export async function expectShopWorkerReplaced(site: LifeSite): Promise<void> {
 
 /** With one of two controllers, the cluster loses its quorum as well as the shop's volume. */
 export async function expectShopControllerReplaced(site: LifeSite): Promise<void> {
+  // A daemon that starts records at once which node holds each volume.
+  await getController(site).shell.must("systemctl restart corium-apid");
   const rows = await backUpUnderLoad(site);
   await swapMachine(site, "c2");
   const recover = ["cluster", "recover", "c1", "--powered-off", "c2", "--timeout", "2m", "--yes"];
   expect(await startCctl(site.lab.operator, recover).finished).toMatchObject({
-    exitCode: 1,
-    output: expect.stringContaining("Deployment default/shop: 0 of 1 pods ready"),
+    exitCode: 0,
+    output: expect.stringMatching(
+      /default\/shop: the last copy is from[^]*were on the lost controllers: default\/shop-/,
+    ),
   });
   expect(await site.apply("--replace", "c2")).toContain("default/shop: restored from the copy of");
   await expectRowsKept(site, rows);
