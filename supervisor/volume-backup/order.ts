@@ -4,16 +4,8 @@
  * Older releases do not number their snapshots, and they also run after a rollback. A numbered run therefore records the
  * latest date of the unnumbered snapshots that it found, which tells the earlier ones from those that came after it.
  */
-import type { Host } from "../../lib/core/ports.ts";
-import { isClockVerified } from "../../provision/machine/read-clock.ts";
 import type { ResticSnapshot } from "../../restic/model.ts";
 import { findTagValue, type OrderedSnapshot, type SnapshotOrder } from "./model.ts";
-
-const DAY_MS = 86_400_000;
-
-/** Returns the time after which a date is in the future. A clock that nothing has verified may be months behind. */
-export const readFutureLimitMs = async (host: Host): Promise<number> =>
-  host.clock.nowMs() + ((await isClockVerified(host)) ? DAY_MS : 100 * DAY_MS);
 
 export const readRunNumber = (snapshot: ResticSnapshot): number | undefined =>
   Number(findTagValue(snapshot, "sequence")) || undefined;

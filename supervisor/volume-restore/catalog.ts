@@ -16,7 +16,8 @@ import {
   selectEmptyCopies,
   selectGoodCopies,
 } from "../volume-backup/model.ts";
-import { compareNewestFirst, orderSnapshots, readFutureLimitMs } from "../volume-backup/order.ts";
+import { readFutureLimitMs } from "../volume-backup/future-limit.ts";
+import { compareNewestFirst, orderSnapshots } from "../volume-backup/order.ts";
 import { type StoredRepository, listRepositories, openRepository } from "../volume-backup/repositories.ts";
 import { type UnreadableRepository, isOfCluster } from "./select.ts";
 
