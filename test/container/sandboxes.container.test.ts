@@ -20,7 +20,7 @@ const EXPOSURES: Readonly<Record<string, readonly [score: number, reason: string
   arrays: [4.3, "mdadm opens every member disk, creates device nodes and may load a module"],
   "arrays-detached": [4.6, "runs mdadm, like corium-arrays"],
   backup: [4.1, "reads the keys of k0s, and writes to any directory or to S3"],
-  "volume-backup": [4.4, "reads any file with its trusted attributes, and writes to any directory or to S3"],
+  "volume-backup": [4.7, "stages any file with its mode and attributes, and writes to any directory or to S3"],
   bootstrap: [6.8, "partitions, formats and mounts disks, may load modules, and copies setgid directories"],
   "clock-check": [3.1, "sets the clock back, and changes the time that timesyncd has saved"],
   "clock-wait": [3, "restarts timers as root"],
