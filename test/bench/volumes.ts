@@ -75,7 +75,7 @@ async function* measureTransfers(node: ContainerNode, name: string): AsyncIterab
   await runScript(node, "rm -rf data/* cache && sync -f .");
   const bare = [await runTask(node, "restic restore --no-lock --target=restored latest"), await runTask(node, "flush")];
   await runScript(node, "rm -rf restored cache && sync -f .");
-  yield formatComparison("restore", await runTask(node, "restore"), bare);
+  yield formatComparison("restore", await runTask(node, paused.isStaged ? "restore staged" : "restore"), bare);
 }
 
 async function* measurePauses(node: ContainerNode): AsyncIterable<string> {

@@ -10,7 +10,7 @@ import { createRealHost } from "../../../lib/host/real.ts";
 import { restoreSnapshot } from "../../../restic/calls.ts";
 import { readChildPids, readFileOrEmpty, runProgramOrThrow } from "../../../sandbox/container/process.ts";
 import { copySource } from "../../../supervisor/volume-backup/copy-source.ts";
-import type { CopyConsistency } from "../../../supervisor/volume-backup/model.ts";
+import { type CopyConsistency, toStagePath } from "../../../supervisor/volume-backup/model.ts";
 import { createStageSpaceCheck } from "../../../supervisor/volume-backup/stage-space.ts";
 import { putInPlace } from "../../../supervisor/volume-restore/put-in-place.ts";
 import {
@@ -136,7 +136,8 @@ const TASKS: Readonly<Record<string, () => unknown>> = {
   database: measureDatabasePause,
   async restore() {
     const restored = `${BENCH_DIRECTORY}/restored`;
-    const download = (target: string) => restoreSnapshot(host, repository, { id: "latest", path }, target);
+    const snapshot = { id: "latest", path: args[0] === "staged" ? toStagePath(path) : path };
+    const download = (target: string) => restoreSnapshot(host, repository, snapshot, target);
     unwrap(await putInPlace(host, document, { name: restored, path: restored }, { download, mayOverwrite: false }));
   },
 };
