@@ -1,9 +1,9 @@
 /** Says on which disk a document keeps volumes and backups, so that a plan exposes a mistyped path. */
-import { findInnermost, isAtOrBelow } from "../lib/core/paths.ts";
+import { findInnermost, isAtOrBelow, nodePaths } from "../lib/core/paths.ts";
 import type { Document } from "./document.ts";
 import { listDocumentMountPoints } from "./mount-points.ts";
 
-const STATE_DIRECTORY = "/var/lib/corium";
+const STATE_DIRECTORY = nodePaths().stateDir;
 const DATA_PARTITION_DIRECTORIES = ["/var", "/srv", "/opt", "/mnt"];
 
 function describeDisk(document: Document, path: string): string {
