@@ -89,7 +89,7 @@ export function classifyPath(path: string, layout: DataLayout): Pick<SpaceConsum
   if (!isMixedDirectory(path) && layout.some((directory) => isBackupPath(path, directory))) return { kind: "backups" };
   const kind = classifyFixedPath(path);
   if (kind !== "volume" || isInEmptyDir(path)) return { kind };
-  // The outermost name decides, because a pod can create any name in its volume.
+  // The first matching directory in the path wins, because a pod can create a directory with any name in its volume.
   for (const name of path.split("/")) {
     const note = NOTE_BY_STAGING_NAME.get(name);
     if (note !== undefined) return { kind: "system", note };

@@ -7,7 +7,7 @@
  * - `old`: the data that is being replaced. It is deleted only when `new` is gone, and is otherwise moved back.
  *
  * A mount point cannot be renamed. It must be empty, holds its own staging directory, and is filled entry by entry. A
- * pod can write there too, so that staging directory counts only while a marker beside the mount point exists.
+ * pod can write there too, so a restore trusts that staging directory only while a marker beside the mount point exists.
  */
 import { basename, dirname } from "node:path";
 import type { Document } from "../../config/document.ts";
