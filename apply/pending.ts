@@ -10,6 +10,7 @@ import type { DocumentDiff } from "../diff/classify.ts";
 import { isTrackedSecretField } from "./input-hash.ts";
 import { findConfigPartForPath } from "../render/parts.ts";
 import { passwordFileForField, isOutboundPasswordField } from "../render/outbound/passwords.ts";
+import { formatNameList } from "../lib/core/name-list.ts";
 
 /** The effect classes in order, from changes that an apply makes immediately to changes that no apply accepts. */
 const EFFECTS_BY_SEVERITY: readonly EffectClass[] = [
@@ -74,8 +75,7 @@ export function describeConfigFileEdit(path: string, source: ConfigFileDrift): C
       const { diff } = source;
       const names = [...new Set([...diff.fields, ...diff.removed].map((each) => each.path))].toSorted();
       if (names.length === 0 && diff.reason === undefined) return undefined;
-      const shown =
-        names.length > 6 ? `${names.slice(0, 6).join(", ")} and ${names.length - 6} more` : names.join(", ");
+      const shown = formatNameList(names, 6);
       const message = `${path} was edited after it was applied (${shown}); apply it with \`cctl apply\`, or revert the edit`;
       return reason(message, effectOf(diff));
     }

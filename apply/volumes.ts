@@ -6,6 +6,7 @@ import { formatClaimName, volumesDirectory } from "../k0s/volumes/model.ts";
 import { formatError } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { type ApplyRefusal, applyRefusal } from "./service/model.ts";
+import { formatNameList } from "../lib/core/name-list.ts";
 
 const MAX_NAMED_CLAIMS = 10;
 
@@ -25,12 +26,11 @@ export async function checkVolumesChange(
   if (!volumes.ok) return applyRefusal(503, volumes.error.code, `nothing was changed: ${formatError(volumes.error)}`);
   const claims = [...new Set(volumes.value.map(formatClaimName))].toSorted();
   if (claims.length === 0) return undefined;
-  const more = claims.length > MAX_NAMED_CLAIMS ? ` and ${claims.length - MAX_NAMED_CLAIMS} more` : "";
   const change = next === undefined ? "remove the volumes block" : "change volumes.path";
   const leftovers = isWorker ? "directories that remain there" : "volumes that `kubectl get pv` still lists for them";
   return applyRefusal(
     409,
     "volumes",
-    `cannot ${change} while ${old} holds the data of volume claims: ${claims.slice(0, MAX_NAMED_CLAIMS).join(", ")}${more}; undo this change, or copy the data elsewhere and then delete the claims and any ${leftovers}; nothing was changed`,
+    `cannot ${change} while ${old} holds the data of volume claims: ${formatNameList(claims, MAX_NAMED_CLAIMS)}; undo this change, or copy the data elsewhere and then delete the claims and any ${leftovers}; nothing was changed`,
   );
 }

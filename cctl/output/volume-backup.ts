@@ -3,6 +3,7 @@ import type { BackedUpVolume, VolumeBackupAnswer, VolumeBackupStatus } from "../
 import { formatSize } from "../../lib/core/size.ts";
 import { formatTimestamp } from "./lists.ts";
 import { escapeControlChars, formatAlignedTable, formatShortDuration } from "./printable.ts";
+import { formatNameList } from "../../lib/core/name-list.ts";
 
 const MAX_NAMES_IN_STATUS = 5;
 
@@ -54,9 +55,7 @@ export function formatVolumeList(status: VolumeBackupAnswer, nowMs: number): str
 /** Formats the row of `cctl status`, or returns false if there are no volumes. Problems appear among the health checks. */
 export function formatVolumeBackupStatus(status: VolumeBackupStatus | undefined): string | false {
   if (status === undefined || status.volumes.length === 0) return false;
-  const listNames = (names: readonly string[]): string =>
-    names.slice(0, MAX_NAMES_IN_STATUS).join(", ") +
-    (names.length > MAX_NAMES_IN_STATUS ? ` and ${names.length - MAX_NAMES_IN_STATUS} more` : "");
+  const listNames = (names: readonly string[]): string => formatNameList(names, MAX_NAMES_IN_STATUS);
   const copied = status.volumes
     .flatMap(({ name, good }) => (good === undefined ? [] : [{ name, atMs: Date.parse(good.at) }]))
     .toSorted((a, b) => a.atMs - b.atMs)

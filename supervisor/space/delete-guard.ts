@@ -8,6 +8,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { findClaimsArgv } from "./argv.ts";
 import type { DataDirectory, DataLayout } from "./model.ts";
 import { WALK_TIMEOUT_MS, describeToolFailure } from "./usage.ts";
+import { formatNameList } from "../../lib/core/name-list.ts";
 
 const MAX_NAMED_CLAIMS = 10;
 
@@ -57,8 +58,7 @@ export async function checkHoldsNoClaims(host: Host, directory: string): Promise
     .map(formatClaimName)
     .toSorted();
   if (claims.length === 0) return ok(undefined);
-  const more = claims.length > MAX_NAMED_CLAIMS ? ` and ${claims.length - MAX_NAMED_CLAIMS} more` : "";
-  const names = `${claims.slice(0, MAX_NAMED_CLAIMS).join(", ")}${more}`;
+  const names = formatNameList(claims, MAX_NAMED_CLAIMS);
   return fail(
     "in-use",
     `refusing to delete ${directory}, because it holds volume claims (${names}); nothing was deleted`,
