@@ -20,7 +20,7 @@ import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { createRevocationSyncHook } from "./send-revocations.ts";
 import { fillNodeNameInResponse, fillNodeNameInJsonLine, fillNodeNamePlaceholders } from "./insert-node-name.ts";
-import { printRefusalUnlessText } from "./print-response.ts";
+import { printRefusalUnlessText } from "../shell/print-response.ts";
 import { type PinnedNode, formatNodeNameAndAddress, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
 
 export const connectTimeoutMs = 10_000;

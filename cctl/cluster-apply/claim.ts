@@ -10,7 +10,7 @@ import { type NodeApiEndpoint, formatNodeAddress } from "../../lib/core/node-add
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { createNodeClient } from "../client/client.ts";
-import { obtainVerifiedFingerprint } from "../client/fingerprint.ts";
+import { obtainVerifiedFingerprint } from "../shell/fingerprint.ts";
 import { POLL_INTERVAL_MS } from "../cluster/join.ts";
 import { claimNode, readOperatorCa } from "../commands/enroll.ts";
 import { sendRevocationsAfterClaim } from "../commands/revocation/revoke.ts";
@@ -22,7 +22,7 @@ import { explainMissingRoute, probeRoutesToMachine } from "./hub-locate.ts";
 import { type Responder, probeAddresses, probeFormerAddresses } from "./locate.ts";
 import { type ApplyRequest, type FoundMachine, type Trust, isNamedIn } from "./model.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
-import { mapConcurrently } from "../client/many-nodes.ts";
+import { mapConcurrently } from "../nodes/many-nodes.ts";
 
 interface Sighting {
   readonly machine: ClusterMachine;

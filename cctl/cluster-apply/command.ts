@@ -8,9 +8,9 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
 import { requireClusterFilePath, requiredClusterFileFlag } from "../cli/required-cluster-file.ts";
-import { readClusterFile } from "../client/cluster-file.ts";
-import { findClusterPins } from "../client/cluster-pins.ts";
-import { readSecretFlags, secretFlagSpec } from "../client/secrets.ts";
+import { readClusterFile } from "../nodes/cluster-file.ts";
+import { findClusterPins } from "../nodes/cluster-pins.ts";
+import { readSecretFlags, secretFlagSpec } from "../actions/secrets.ts";
 import { ensureOperatorCredentials } from "../commands/pki.ts";
 import { createProgressReporter } from "../engine/progress.ts";
 import { createChangeRecord } from "../engine/record.ts";
@@ -24,7 +24,7 @@ import { reportDeferredErrors } from "./deferred-errors.ts";
 import { isNamedIn } from "./model.ts";
 import { REQUEST_FLAGS, readApplyRequest } from "./flags.ts";
 import { BACKUP_KEY_FLAG } from "../cli/backup-key.ts";
-import { VOLUME_DATA_FLAG, readVolumeDataFlags } from "../client/volume-restore.ts";
+import { VOLUME_DATA_FLAG, readVolumeDataFlags } from "../actions/volume-restore.ts";
 
 export const clusterApplyCommand: CctlCommand = {
   words: ["cluster", "apply"],

@@ -27,7 +27,7 @@ import {
 } from "./model.ts";
 import { isBeingSetUp } from "./select.ts";
 import type { ApplySession } from "./session.ts";
-import { mapConcurrently } from "../client/many-nodes.ts";
+import { mapConcurrently } from "../nodes/many-nodes.ts";
 
 export interface RenderedMachine extends InspectedMachine {
   readonly text: string;

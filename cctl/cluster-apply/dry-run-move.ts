@@ -9,7 +9,7 @@ import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { addressAfterMove, isOldAddress, planNodeMove } from "../client/move-node.ts";
+import { addressAfterMove, isOldAddress, planNodeMove } from "../actions/move-node.ts";
 import { runsControlPlane } from "../engine/model.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { changesSharedSettings } from "./lint.ts";

@@ -1,8 +1,8 @@
 /** Executes a plan of `cctl cluster apply`. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { rollBackPendingChange } from "../client/confirm.ts";
-import { MAX_CONCURRENT_NODES, mapConcurrently } from "../client/many-nodes.ts";
+import { rollBackPendingChange } from "../actions/confirm.ts";
+import { MAX_CONCURRENT_NODES, mapConcurrently } from "../nodes/many-nodes.ts";
 import { type PhaseExecutors, executePhases, failuresToResult } from "../engine/execute.ts";
 import { forEachNode } from "../engine/for-each-node.ts";
 import { executeRollingChange } from "../engine/rolling-change.ts";

@@ -1,7 +1,7 @@
 /** Finds the volumes that stay on a machine which leaves the cluster. */
 import type { ClusterVolumesAnswer } from "../../api/volume-restore.ts";
 import { formatClaimName, parseVolumeDirectory } from "../../k0s/volumes/model.ts";
-import { findVolumeCopies } from "../client/find-volume-copies.ts";
+import { findVolumeCopies } from "../actions/find-volume-copies.ts";
 import { callAnyController } from "../engine/quorum.ts";
 import type { StrandedVolume } from "../output/stranded-volumes.ts";
 import { listStayingControllers } from "./lint.ts";

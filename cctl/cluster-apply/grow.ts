@@ -1,8 +1,8 @@
 /** Executes the phases of `--grow`. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { takeVerifiedBackup } from "../client/backup.ts";
-import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
+import { takeVerifiedBackup } from "../actions/backup.ts";
+import { MAX_CONCURRENT_NODES } from "../nodes/many-nodes.ts";
 import { failuresToResult } from "../engine/execute.ts";
 import { forEachNode } from "../engine/for-each-node.ts";
 import { runsControlPlane } from "../engine/model.ts";

@@ -3,8 +3,8 @@ import { findDocumentHubAddress, isInHubNetwork } from "../../config/cluster/hub
 import { HUB_INTERFACE } from "../../config/cluster/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../lib/core/result.ts";
-import { mapConcurrently } from "../client/many-nodes.ts";
-import { findReportedTunnel } from "../client/tunnel.ts";
+import { mapConcurrently } from "../nodes/many-nodes.ts";
+import { findReportedTunnel } from "../nodes/tunnel.ts";
 import type { MachineRecord } from "../store/cluster-record.ts";
 import { formatTunnelAddress } from "../store/sites.ts";
 import type { RenderedMachine } from "./documents.ts";

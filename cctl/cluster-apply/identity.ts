@@ -7,7 +7,7 @@ import {
   findWrongMachines,
   formatCorrectEntryHint,
   listReportedMacs,
-} from "../client/identity.ts";
+} from "../nodes/identity.ts";
 import { type InspectedMachine, type PlannedMachine, planProblem, problemFromError } from "./model.ts";
 import { type SiteFacts, findStrangerOnLan, findUncheckedAddress } from "./plan-tunnel.ts";
 import { isBeingSetUp } from "./select.ts";

@@ -11,7 +11,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
 import { isUnknownRoute } from "../client/too-old.ts";
-import { buildTunnelKubeconfig } from "../client/tunnel.ts";
+import { buildTunnelKubeconfig } from "../nodes/tunnel.ts";
 import { type KubeconfigLogin, findKubeconfigLogin } from "./kubeconfig-credentials.ts";
 import { type ClusterPlan, isController } from "./model.ts";
 import { type ApplySession, findCurrentClient } from "./session.ts";

@@ -2,7 +2,7 @@
 import { findDocumentHubAddress } from "../../config/cluster/hub.ts";
 import { getMachineEndpoint } from "../../config/cluster/model.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { replaceUrlHost } from "../client/tunnel.ts";
+import { replaceUrlHost } from "../nodes/tunnel.ts";
 import type { ClusterPlan } from "./model.ts";
 import { type ApplySession, findCurrentClient } from "./session.ts";
 

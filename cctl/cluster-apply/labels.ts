@@ -2,8 +2,8 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { MAX_CONCURRENT_NODES, mapConcurrently } from "../client/many-nodes.ts";
-import { buildTaintsRequest, listControllerChanges, sendTaintsRequest } from "../client/worker-taints.ts";
+import { MAX_CONCURRENT_NODES, mapConcurrently } from "../nodes/many-nodes.ts";
+import { buildTaintsRequest, listControllerChanges, sendTaintsRequest } from "../actions/worker-taints.ts";
 import { failuresToResult } from "../engine/execute.ts";
 import { forEachNode } from "../engine/for-each-node.ts";
 import { runsControlPlane } from "../engine/model.ts";

@@ -7,7 +7,7 @@ import { type AppError, flattenError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { NodeApiEndpoint } from "../../lib/core/node-address.ts";
 import type { NodeClient } from "../client/client.ts";
-import type { SecretsByName } from "../client/secrets.ts";
+import type { SecretsByName } from "../actions/secrets.ts";
 import type { ClusterMember, Known, NodeSnapshot, Phase, RunNode } from "../engine/model.ts";
 import type { RollingChangePhase } from "../engine/rolling-change.ts";
 import type { SharedChangePhase } from "../engine/shared-change.ts";

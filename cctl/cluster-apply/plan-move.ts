@@ -6,7 +6,7 @@ import { parse } from "yaml";
 import { isInAnyRange, parseIp } from "../../config/ip.ts";
 import { type DocumentFieldPath, getValueAtPath } from "../../config/path.ts";
 import { withDocumentField } from "../../config/with-field.ts";
-import { MAX_CONCURRENT_NODES } from "../client/concurrency-limit.ts";
+import { MAX_CONCURRENT_NODES } from "../nodes/concurrency-limit.ts";
 import { formatLabels, runsControlPlane } from "../engine/model.ts";
 import type { NodeChange } from "../engine/rolling-change.ts";
 import type { ApplyPhase, ClusterSnapshot, MovingMachine, PlannedMachine } from "./model.ts";

@@ -1,8 +1,8 @@
 /** Executes the phases that take machines out of the cluster. Each can be repeated after an interruption. */
 import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
-import { resetNode } from "../client/reset-node.ts";
+import { MAX_CONCURRENT_NODES } from "../nodes/many-nodes.ts";
+import { resetNode } from "../actions/reset-node.ts";
 import { failuresToResult } from "../engine/execute.ts";
 import { forEachNode } from "../engine/for-each-node.ts";
 import { drainNodes, removeMember } from "../engine/members.ts";

@@ -10,7 +10,7 @@ import type { PinnedNode } from "../store/pins.ts";
 import { withUnsavedNode } from "../store/store.ts";
 import type { FoundMachine } from "./model.ts";
 import type { ApplySession } from "./session.ts";
-import { mapConcurrently } from "../client/many-nodes.ts";
+import { mapConcurrently } from "../nodes/many-nodes.ts";
 
 /**
  * Returns the machines with clients that use their local names. All pins are written at once, because machines may have

@@ -4,7 +4,7 @@ import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef } from "../../config/secr
 import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { type SecretsByName, readSecretFileToSend } from "../client/secrets.ts";
+import { type SecretsByName, readSecretFileToSend } from "../actions/secrets.ts";
 import { isUnknownRoute } from "../client/too-old.ts";
 import type { RenderedMachine } from "./documents.ts";
 import { isGrowingController } from "./plan-grow.ts";

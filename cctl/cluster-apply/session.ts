@@ -11,7 +11,7 @@ import type { NetbootServer } from "../netboot/model.ts";
 import type { OpenRecord } from "../store/open-cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import type { ApplyRequest, FoundMachine } from "./model.ts";
-import type { VolumeDataOptions } from "../client/volume-restore.ts";
+import type { VolumeDataOptions } from "../actions/volume-restore.ts";
 
 export interface ApplySession {
   /** The output format is always text, so that a node's refusal never ends up in the command's own JSON. */

@@ -3,7 +3,7 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
-import { mapConcurrently } from "../client/many-nodes.ts";
+import { mapConcurrently } from "../nodes/many-nodes.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { longestAddonTimeoutMs, listUnfinishedAddons, type HealthEvaluation, evaluateMachineHealth } from "./health.ts";
 import type { ClusterPlan, PlannedMachine } from "./model.ts";

@@ -9,7 +9,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
-import { readSecretFileToSend } from "../client/secrets.ts";
+import { readSecretFileToSend } from "../actions/secrets.ts";
 import type { LiveNode } from "../engine/model.ts";
 import {
   createVipAnnounceHook,

@@ -2,7 +2,7 @@
 import type { ControlPlaneAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { checkSameClusterId } from "../client/identity.ts";
+import { checkSameClusterId } from "../nodes/identity.ts";
 
 export const TWO_CONTROLLERS_NOTE =
   "with two controllers, etcd needs both for quorum: the Kubernetes API is down during each restart";

@@ -6,10 +6,10 @@ import type { ConfigAnswer } from "../../api/wire.ts";
 import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { refuseIfChangePending } from "../client/confirm.ts";
-import { MAX_CONCURRENT_NODES, queryWithDeadline } from "../client/many-nodes.ts";
+import { refuseIfChangePending } from "../actions/confirm.ts";
+import { MAX_CONCURRENT_NODES, queryWithDeadline } from "../nodes/many-nodes.ts";
 import type { CctlContext } from "../cli/context.ts";
 import {
   formatForgetNodeHint,

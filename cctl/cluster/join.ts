@@ -7,7 +7,7 @@ import { choosePauseMs, pollUntil } from "../../lib/wait/poll.ts";
 import type { Operation } from "../../api/records.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
-import { MAX_NODE_POLL_INTERVAL_MS, parseOperation } from "../client/follow.ts";
+import { MAX_NODE_POLL_INTERVAL_MS, parseOperation } from "../shell/follow.ts";
 import { streamIdleTimeoutMs } from "../client/read-stream.ts";
 
 /** A node fails once it has reported the same activity for this long. Encrypting or pulling images can be slow. */

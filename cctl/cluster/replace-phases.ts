@@ -5,11 +5,11 @@ import { type AppError, appError, fail, hasErrorCode } from "../../lib/core/app-
 import { type Result, err } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
-import { sendFirstDocument } from "../client/first-document.ts";
-import { followOperation, listOperations, waitForNewBootstrap } from "../client/follow.ts";
+import { sendFirstDocument } from "../actions/first-document.ts";
+import { followOperation, listOperations, waitForNewBootstrap } from "../shell/follow.ts";
 import { reconnectTimeoutMs } from "../client/read-stream.ts";
-import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
-import type { SecretsByName } from "../client/secrets.ts";
+import { sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
+import type { SecretsByName } from "../actions/secrets.ts";
 import { executePhases, firstFailureToResult, withChangeRecord } from "../engine/execute.ts";
 import { forEachNode } from "../engine/for-each-node.ts";
 import { type MemberNode, removeMember } from "../engine/members.ts";

@@ -5,7 +5,7 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { requireRecordedTogether } from "../client/same-cluster.ts";
+import { requireRecordedTogether } from "../nodes/same-cluster.ts";
 import type { LiveNode } from "../engine/model.ts";
 import { TWO_CONTROLLERS_NOTE, checkAllControllersListed, checkControllersOfOneCluster } from "./controllers.ts";
 import { type ConfigRolloutHooks, type ConfigRolloutNode, loadRolloutNodes, dryRunRolloutStep } from "./rollout.ts";

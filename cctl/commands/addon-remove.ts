@@ -1,5 +1,5 @@
 /** Implements `cctl addon remove`, which uninstalls an add-on after showing what happens to its volumes. */
-import { dryRunAndPlanIdFlags, confirmAndRunPlan } from "../client/confirmed-plan.ts";
+import { dryRunAndPlanIdFlags, confirmAndRunPlan } from "../shell/confirmed-plan.ts";
 import type { CctlCommand } from "../cli/context.ts";
 
 export const addonRemoveCommand: CctlCommand = {

@@ -6,8 +6,8 @@ import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { createNodeClient, type NodeClient } from "../client/client.ts";
-import { refuseIfChangePending } from "../client/confirm.ts";
-import { buildTaintsRequest, listControllerChanges, sendTaintsRequest } from "../client/worker-taints.ts";
+import { refuseIfChangePending } from "../actions/confirm.ts";
+import { buildTaintsRequest, listControllerChanges, sendTaintsRequest } from "../actions/worker-taints.ts";
 import { formatKubernetesNodeChanges } from "../output/plan.ts";
 import { escapeControlChars } from "../output/printable.ts";
 

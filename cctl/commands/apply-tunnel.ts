@@ -4,7 +4,7 @@ import { type AppError, appError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
-import { followOperation } from "../client/follow.ts";
+import { followOperation } from "../shell/follow.ts";
 import { isUnknownBodyField } from "../client/too-old.ts";
 import { escapeControlChars } from "../output/printable.ts";
 

@@ -5,23 +5,23 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
-import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
-import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
+import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
+import { printResponse, printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
-import { promptToKeepChange, refuseIfChangePending, waitForApplyPendingOrDone } from "../client/confirm.ts";
-import { sendFirstDocument } from "../client/first-document.ts";
-import { followOperation, type NodeApiWriteOutcome, sendWriteWithProgress } from "../client/follow.ts";
-import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
+import { promptToKeepChange, refuseIfChangePending, waitForApplyPendingOrDone } from "../actions/confirm.ts";
+import { sendFirstDocument } from "../actions/first-document.ts";
+import { followOperation, type NodeApiWriteOutcome, sendWriteWithProgress } from "../shell/follow.ts";
+import { sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import {
   explainIfSecretsUnsupported,
   readSecretFlags,
   secretFlagSpec,
   type SecretsByName,
   collectSecretsNextToDocument,
-} from "../client/secrets.ts";
+} from "../actions/secrets.ts";
 import { explainIfTunnelsUnsupported, failIfRolledBack, formatNewTunnelKeys } from "./apply-tunnel.ts";
 import { rollOutDocumentToControllers } from "../cluster/apply.ts";
 import { formatMissingInstallWarning } from "../output/first-boot.ts";
@@ -33,7 +33,7 @@ import {
   formatApplyPlan,
   findChangedSecretWarnings,
 } from "../output/plan.ts";
-import { pendingChangeFromOutcome } from "../client/confirm.ts";
+import { pendingChangeFromOutcome } from "../actions/confirm.ts";
 import { controllerFlag, prepareTaintsStep } from "./apply-taints.ts";
 import { selectChartFilesToSend } from "../cli/chart-files.ts";
 

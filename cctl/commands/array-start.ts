@@ -4,8 +4,8 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
-import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
+import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
+import { printResponse, printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";

@@ -7,7 +7,7 @@ import { isAgeRecipient } from "../../config/age-key.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
+import { printResponse, printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { readOrCreateBackupKey, readBackupKey, BACKUP_KEY_FLAG } from "../cli/backup-key.ts";
 import {
@@ -17,13 +17,13 @@ import {
   takeVerifiedBackup,
   type VerifiedBackup,
   verifyBackup,
-} from "../client/backup.ts";
+} from "../actions/backup.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { describeUnusualBackups, readBackupListing, selectNewestBackup } from "../client/stored-backups.ts";
+import { describeUnusualBackups, readBackupListing, selectNewestBackup } from "../actions/stored-backups.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatBackupList, formatBackupManifest } from "../output/backup.ts";
-import { backUpVolumesIfScheduled } from "../client/volume-backup.ts";
+import { backUpVolumesIfScheduled } from "../actions/volume-backup.ts";
 import { formatVolumeTable } from "../output/volume-backup.ts";
 import { checkVolumeCopies } from "./volume-backup.ts";
 

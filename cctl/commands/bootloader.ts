@@ -5,9 +5,9 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { createNodeClient } from "../client/client.ts";
-import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
-import { printResponse } from "../client/print-response.ts";
-import { warnIfTunnelIsLost } from "../client/tunnel-warning.ts";
+import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
+import { printResponse } from "../shell/print-response.ts";
+import { warnIfTunnelIsLost } from "../actions/tunnel-warning.ts";
 import { describeBootloader, listUnlockCommands } from "../output/bootloader.ts";
 import { escapeControlChars } from "../output/printable.ts";
 

@@ -5,10 +5,10 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { requireClusterFilePath, requiredClusterFileFlag } from "../cli/required-cluster-file.ts";
-import { type ClusterFileNodes, listRespondingNodes, readClusterFileNodes } from "../client/cluster-nodes.ts";
-import { printJsonOrYaml } from "../client/print-response.ts";
-import { IDENTITY_TIMEOUT_MS, queryNodeStatuses } from "../client/query-nodes.ts";
-import { findReportedTunnel } from "../client/tunnel.ts";
+import { type ClusterFileNodes, listRespondingNodes, readClusterFileNodes } from "../nodes/cluster-nodes.ts";
+import { printJsonOrYaml } from "../shell/print-response.ts";
+import { IDENTITY_TIMEOUT_MS, queryNodeStatuses } from "../nodes/query-nodes.ts";
+import { findReportedTunnel } from "../nodes/tunnel.ts";
 import { formatHubPeers, listHubPeers } from "../output/hub-peers.ts";
 import type { ClusterRecord } from "../store/cluster-record.ts";
 

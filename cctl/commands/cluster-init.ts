@@ -3,7 +3,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { type CctlCommand, cctlExitCodes } from "../cli/context.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
-import { printJsonOrYaml } from "../client/print-response.ts";
+import { printJsonOrYaml } from "../shell/print-response.ts";
 
 const TEMPLATE = `# This file describes a whole cluster. Replace the example addresses, then run:
 #   cctl validate cluster.yaml

@@ -3,7 +3,7 @@
  * clone.
  */
 import type { CctlCommand } from "../cli/context.ts";
-import { confirmAndPost } from "../client/confirmed-action.ts";
+import { confirmAndPost } from "../shell/confirmed-action.ts";
 
 export const confirmHardwareMoveCommand: CctlCommand = {
   words: ["nodes", "confirm-hardware"],

@@ -3,7 +3,7 @@
  * each disk.
  */
 import { fail } from "../../lib/core/app-error.ts";
-import { dryRunAndPlanIdFlags, confirmAndRunPlan } from "../client/confirmed-plan.ts";
+import { dryRunAndPlanIdFlags, confirmAndRunPlan } from "../shell/confirmed-plan.ts";
 import type { CctlCommand } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 

@@ -18,10 +18,10 @@ import {
 import type { NodeHttpResponse } from "../../lib/client/connection.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
-import { printRefusalUnlessText, printResponse } from "../client/print-response.ts";
-import { isYesReply, obtainVerifiedFingerprint } from "../client/fingerprint.ts";
-import { pinAndNameNode } from "../client/naming.ts";
-import { requestsEncryption, sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
+import { printRefusalUnlessText, printResponse } from "../shell/print-response.ts";
+import { isYesReply, obtainVerifiedFingerprint } from "../shell/fingerprint.ts";
+import { pinAndNameNode } from "../nodes/naming.ts";
+import { requestsEncryption, sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import { type PinnedNode, formatNodeNameAndAddress, stripNodeNameFromError } from "../store/pins.ts";
 import { readNodeSelector } from "../store/store.ts";
 import { formatMissingInstallWarning, isInstallMissing } from "../output/first-boot.ts";
@@ -33,7 +33,7 @@ import {
   secretFlagSpec,
   isSecretsUnsupportedResponse,
   secretsUnsupportedError,
-} from "../client/secrets.ts";
+} from "../actions/secrets.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 export const enrollCommand: CctlCommand = {

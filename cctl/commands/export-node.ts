@@ -6,7 +6,7 @@ import { X509Certificate } from "node:crypto";
 import { stringify } from "yaml";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { printJsonOrYaml } from "../client/print-response.ts";
+import { printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { connectTimeoutMs } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";

@@ -4,7 +4,7 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { createNodeClient } from "../client/client.ts";
-import { printResponse } from "../client/print-response.ts";
+import { printResponse } from "../shell/print-response.ts";
 import { explainTooOld } from "../client/too-old.ts";
 import { formatHardwareReport } from "../output/hardware.ts";
 

@@ -10,7 +10,7 @@ import type { BundledImage, ImageArchiveReport } from "../../lib/images/model.ts
 import { decompressZstdWithWasm } from "../../lib/images/zstd-wasm.ts";
 import { imageBundleTooLargeFailure, MAX_IMAGE_BUNDLE_BYTES } from "../../lib/images/bundle.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { printJsonOrYaml } from "../client/print-response.ts";
+import { printJsonOrYaml } from "../shell/print-response.ts";
 import { escapeControlChars, formatAlignedTable } from "../output/printable.ts";
 
 export const DEFAULT_ARCHITECTURE = "amd64";

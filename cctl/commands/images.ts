@@ -6,12 +6,12 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { unusableBundleError } from "../../lib/images/check.ts";
 import type { ImageArchiveReport } from "../../lib/images/model.ts";
-import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
-import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
+import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
+import { printResponse, printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { uploadWithResume, type UploadProgressCallback } from "../client/resumable-upload.ts";
+import { uploadWithResume, type UploadProgressCallback } from "../actions/resumable-upload.ts";
 import { formatAlignedTable } from "../output/printable.ts";
 import { MAX_UPLOAD_REQUEST_BYTES } from "../upgrade/slices.ts";
 import {

@@ -14,7 +14,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
 import { isUnknownRoute } from "../client/too-old.ts";
-import { findTunnelInUse, buildTunnelKubeconfig } from "../client/tunnel.ts";
+import { findTunnelInUse, buildTunnelKubeconfig } from "../nodes/tunnel.ts";
 import { EMERGENCY_KEY, formatFallbackWarning } from "../output/kubeconfig-grants.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readCertificateLedger } from "../store/revocation-ledger.ts";

@@ -3,7 +3,7 @@ import { LOG_LEVELS, parseLogLevel } from "../../k0s/log-line.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { AuditLine, EventsLine, LogLine } from "../../api/wire.ts";
-import { printNdjsonLine } from "../client/print-response.ts";
+import { printNdjsonLine } from "../shell/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
@@ -12,7 +12,7 @@ import { readResumableStream, type LogStreamRequest } from "../client/read-strea
 import { formatAuditLine, formatEventLine } from "../output/lists.ts";
 import { formatCompactLogLine, formatRawLogLine } from "../output/log-line.ts";
 import { K0S_UNITS } from "../../k0s/paths.ts";
-import { NON_K0S_LOG_SOURCES, withLogUnitSuggestion } from "../client/units.ts";
+import { NON_K0S_LOG_SOURCES, withLogUnitSuggestion } from "../actions/units.ts";
 
 const followFlag: FlagSpec = {
   name: "follow",

@@ -2,17 +2,17 @@
 import type { BodilessPost, PathOf } from "../../api/requests.ts";
 import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
-import { printResponse, printResponseUnlessText } from "../client/print-response.ts";
+import { printResponse, printResponseUnlessText } from "../shell/print-response.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { followOperation } from "../client/follow.ts";
-import { POWER_OFF_CAVEAT, requestPowerOff, waitUntilNodeIsSilent } from "../client/power-off.ts";
-import { warnIfTunnelIsLost } from "../client/tunnel-warning.ts";
+import { followOperation } from "../shell/follow.ts";
+import { POWER_OFF_CAVEAT, requestPowerOff, waitUntilNodeIsSilent } from "../actions/power-off.ts";
+import { warnIfTunnelIsLost } from "../actions/tunnel-warning.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { K0S_UNITS } from "../../k0s/paths.ts";
-import { checkUnitRestartable } from "../client/units.ts";
+import { checkUnitRestartable } from "../actions/units.ts";
 
 const nodeFlag: FlagSpec = {
   name: "node",

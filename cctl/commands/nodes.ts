@@ -2,7 +2,7 @@
 import { describeHealth } from "../../api/messages/health.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { printJsonOrYaml } from "../client/print-response.ts";
+import { printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import {
@@ -15,7 +15,7 @@ import {
   unknownNodeError,
 } from "../store/pins.ts";
 import { escapeControlChars, formatAlignedTable } from "../output/printable.ts";
-import { type NodeStatusResult, queryNodeStatuses } from "../client/query-nodes.ts";
+import { type NodeStatusResult, queryNodeStatuses } from "../nodes/query-nodes.ts";
 
 const STATUS_TIMEOUT_MS = 5_000;
 

@@ -1,11 +1,11 @@
 /** Implements `cctl operations`, which lists a node's operations, shows one or follows one. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { printResponse } from "../client/print-response.ts";
+import { printResponse } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { followOperation } from "../client/follow.ts";
+import { followOperation } from "../shell/follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatOperationDetails, formatOperationTable } from "../output/lists.ts";
 

@@ -11,7 +11,7 @@ import { parseOperatorCa } from "../../lib/pki/authority.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import { OPERATOR_ROLES, type OperatorRole } from "../../lib/core/operator-role.ts";
-import { printJsonOrYaml } from "../client/print-response.ts";
+import { printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { formatColumns, toLabeledRows } from "../../lib/core/columns.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";

@@ -2,14 +2,14 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { printResponse } from "../client/print-response.ts";
+import { printResponse } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes, clusterFileFlag } from "../cli/context.ts";
 import { NO_KNOWN_NODES_ERROR } from "../store/pins.ts";
 import { withUnsavedPins } from "../store/store.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { type SelectedNodes, listRespondingNodes, notEnrolledError, selectNodes } from "../client/cluster-nodes.ts";
-import { type NodeStatusResult, type StatusQueryOptions, queryNodeStatuses } from "../client/query-nodes.ts";
+import { type SelectedNodes, listRespondingNodes, notEnrolledError, selectNodes } from "../nodes/cluster-nodes.ts";
+import { type NodeStatusResult, type StatusQueryOptions, queryNodeStatuses } from "../nodes/query-nodes.ts";
 import {
   formatStatusUnavailable,
   describeControllerMismatches,

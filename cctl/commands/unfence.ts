@@ -3,7 +3,7 @@
  * with its own data.
  */
 import type { CctlCommand } from "../cli/context.ts";
-import { confirmAndPost } from "../client/confirmed-action.ts";
+import { confirmAndPost } from "../shell/confirmed-action.ts";
 
 export const unfenceCommand: CctlCommand = {
   words: ["unfence"],

@@ -6,8 +6,8 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { createNodeClient } from "../client/client.ts";
-import { printJsonOrYaml, printResponse } from "../client/print-response.ts";
-import { explainMissingRoute, runVolumeTaskOnNode } from "../client/volume-backup.ts";
+import { printJsonOrYaml, printResponse } from "../shell/print-response.ts";
+import { explainMissingRoute, runVolumeTaskOnNode } from "../actions/volume-backup.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatVolumeList, formatVolumeTable } from "../output/volume-backup.ts";
 

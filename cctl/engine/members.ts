@@ -1,7 +1,7 @@
 /** Drains and removes the members of a cluster, through any of its controllers. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { followOperation } from "../client/follow.ts";
+import { followOperation } from "../shell/follow.ts";
 import { type NodeFailure, forEachNode } from "./for-each-node.ts";
 import type { RunNode } from "./model.ts";
 import { type RetryOptions, callAnyController } from "./quorum.ts";

@@ -2,7 +2,7 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { MAX_CONCURRENT_NODES } from "../client/concurrency-limit.ts";
+import { MAX_CONCURRENT_NODES } from "../nodes/concurrency-limit.ts";
 
 export function readParallelFlag(flags: ParsedArguments["flags"]): Result<number | undefined, AppError> {
   const text = flags.get("parallel");

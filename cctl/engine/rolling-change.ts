@@ -6,14 +6,14 @@
 import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { pendingChangeFromOutcome, waitForApplyPendingOrDone } from "../client/confirm.ts";
+import { pendingChangeFromOutcome, waitForApplyPendingOrDone } from "../actions/confirm.ts";
 import {
   type NodeApiWriteOutcome,
   listOperations,
   sendConfirmWithProgress,
   sendWriteWithProgress,
-} from "../client/follow.ts";
-import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
+} from "../shell/follow.ts";
+import { MAX_CONCURRENT_NODES } from "../nodes/many-nodes.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { failuresToResult } from "./execute.ts";
 import { type NodeLoop, forEachNode } from "./for-each-node.ts";

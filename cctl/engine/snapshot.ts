@@ -5,7 +5,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { type Operation, isOperationFinished } from "../../api/records.ts";
 import type { NodeClient } from "../client/client.ts";
-import { listOperations } from "../client/follow.ts";
+import { listOperations } from "../shell/follow.ts";
 import { type Known, type NodeSnapshot, type RunNode, runsControlPlane } from "./model.ts";
 
 /** Reads a node's status, its document and the change that awaits confirmation. */

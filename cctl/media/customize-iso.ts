@@ -5,7 +5,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { cctlExitCodes } from "../cli/context.ts";
-import { printJsonOrYaml } from "../client/print-response.ts";
+import { printJsonOrYaml } from "../shell/print-response.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readIsoAdditions } from "./iso-options.ts";
 import { describeDiskEffect, formatIsoSummary, redactKernelArg } from "./iso-summary.ts";

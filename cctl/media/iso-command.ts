@@ -1,5 +1,5 @@
 import type { CctlCommand } from "../cli/context.ts";
-import { secretFlagSpec } from "../client/secrets.ts";
+import { secretFlagSpec } from "../actions/secrets.ts";
 
 export const isoCustomizeCommand: CctlCommand = {
   words: ["iso", "customize"],

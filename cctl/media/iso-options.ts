@@ -9,7 +9,7 @@ import { type OperatorCa, parseOperatorCa } from "../../lib/pki/authority.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
-import { readSecretFlagsAndCharts } from "../client/secrets.ts";
+import { readSecretFlagsAndCharts } from "../actions/secrets.ts";
 import { formatRecoveryKeyWarning, waitsForRecoveryKey } from "./iso-summary.ts";
 import { findDocumentSourceArg, validateMediaKernelArgs } from "./kernel-args.ts";
 import type { IsoAdditions, IsoDocument } from "./model.ts";

@@ -8,23 +8,23 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
-import { pendingChangeFromOutcome } from "../client/confirm.ts";
+import { pendingChangeFromOutcome } from "../actions/confirm.ts";
 import {
   confirmPendingChange,
   refuseIfChangePending,
   waitForApplyPendingOrDone,
   rollBackPendingChange,
-} from "../client/confirm.ts";
+} from "../actions/confirm.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
-import { formatRecoveryKeyNotice, sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
+import { followOperation, sendWriteWithProgress } from "../shell/follow.ts";
+import { formatRecoveryKeyNotice, sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import { ansiColorizer } from "../output/printable.ts";
 import { formatApplyResult, listLockoutRiskFields, formatApplyPlan } from "../output/plan.ts";
 import type { UiApplyResult, UiRpcMethods, UiApplyPlan } from "./model.ts";
 import type { UiNodeRequestContext } from "./read-node.ts";
 import { attachSourceLines } from "./views/findings.ts";
 import { ansiToStyledLines } from "./views/lines.ts";
-import { sendFirstDocument } from "../client/first-document.ts";
+import { sendFirstDocument } from "../actions/first-document.ts";
 
 type ChangeHandlers = {
   readonly [Name in "plan" | "apply" | "keep" | "undo"]: (

@@ -8,7 +8,7 @@ import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { isOperationFinished } from "../../api/records.ts";
 import { createNodeClient } from "../client/client.ts";
-import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
+import { MAX_CONCURRENT_NODES } from "../nodes/many-nodes.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { NO_KNOWN_NODES_ERROR, type PinnedNode, listCurrentPinnedNodes, selectorForNode } from "../store/pins.ts";
 import { withNodeListReadOnce } from "../store/store.ts";

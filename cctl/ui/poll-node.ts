@@ -5,9 +5,9 @@ import { ok } from "../../lib/core/result.ts";
 import { type Operation, isOperationFinished } from "../../api/records.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { formatOperationProgress } from "../client/follow.ts";
-import { queryWithDeadline } from "../client/many-nodes.ts";
-import { queryNodeStatuses } from "../client/query-nodes.ts";
+import { formatOperationProgress } from "../shell/follow.ts";
+import { queryWithDeadline } from "../nodes/many-nodes.ts";
+import { queryNodeStatuses } from "../nodes/query-nodes.ts";
 import { createSilentCctlContext } from "./silent-context.ts";
 import type { NodePollResult, ObservedOperation } from "./views/snapshot.ts";
 

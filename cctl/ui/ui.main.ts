@@ -11,7 +11,7 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { notEnrolledError, requireRightMachines, selectNodes } from "../client/cluster-nodes.ts";
+import { notEnrolledError, requireRightMachines, selectNodes } from "../nodes/cluster-nodes.ts";
 import { createUiBackend } from "./calls.ts";
 import { type UiServerContext, handleUiRequest, sendJsonResponse } from "./handle-request.ts";
 import { createNodeStatusCache } from "./fleet.ts";

@@ -3,7 +3,7 @@ import { parseDuration } from "../../config/duration.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../api/upgrade.ts";
-import { printJsonOrYaml } from "../client/print-response.ts";
+import { printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import {
@@ -12,7 +12,7 @@ import {
   notEnrolledError,
   requireRightMachines,
   selectNodes,
-} from "../client/cluster-nodes.ts";
+} from "../nodes/cluster-nodes.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes, clusterFileFlag, globalFlagSpecs } from "../cli/context.ts";
 import { readParallelFlag } from "../engine/parallel.ts";
 import { formatUpgradeStatus } from "./output.ts";

@@ -1,6 +1,6 @@
 /** The options of `cctl upgrade` and `cctl rollback`, and the state and outcome of each node. */
 import type { StageUpgradeBody, TrialBootBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
-import type { IdentityCheck } from "../client/cluster-nodes.ts";
+import type { IdentityCheck } from "../nodes/cluster-nodes.ts";
 import type { LiveNode } from "../engine/model.ts";
 
 export const TRIAL_BOOT_ROUTES = {

@@ -5,9 +5,9 @@
 import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import { type AppError, appError, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
-import { printJsonOrYaml } from "../client/print-response.ts";
-import { printTunnelLoss } from "../client/tunnel-warning.ts";
+import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
+import { printJsonOrYaml } from "../shell/print-response.ts";
+import { printTunnelLoss } from "../actions/tunnel-warning.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { checkPhases } from "../engine/execute.ts";
 import { formatLabels } from "../engine/model.ts";

@@ -9,7 +9,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { formatTooLarge, formatSize } from "../../lib/core/size.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { uploadWithResume, type UploadProgressCallback } from "../client/resumable-upload.ts";
+import { uploadWithResume, type UploadProgressCallback } from "../actions/resumable-upload.ts";
 import { planUploadRanges } from "./slices.ts";
 
 export interface UpgradeBundleFile {

@@ -12,7 +12,7 @@ import {
   parseOperation,
   createProgressLine,
   sendWriteWithProgress,
-} from "../client/follow.ts";
+} from "../shell/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import type { UpgradeCommandOptions } from "./model.ts";
 import { reconnectTimeoutMs } from "../client/read-stream.ts";

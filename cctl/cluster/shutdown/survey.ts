@@ -4,13 +4,13 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { createNodeClient } from "../../client/client.ts";
-import type { ClusterFileNodes } from "../../client/cluster-nodes.ts";
-import { getWithDeadline } from "../../client/power-off.ts";
+import type { ClusterFileNodes } from "../../nodes/cluster-nodes.ts";
+import { getWithDeadline } from "../../actions/power-off.ts";
 import type { Known } from "../../engine/model.ts";
 import { formatNodeNameAndAddress, stripNodeNameFromError } from "../../store/pins.ts";
 import type { RunningMachine, ShutdownPlan, SurveyedMachine } from "./model.ts";
 import { isClusterController, planClusterShutdown } from "./plan.ts";
-import { mapConcurrently } from "../../client/many-nodes.ts";
+import { mapConcurrently } from "../../nodes/many-nodes.ts";
 
 /** A status can be slow on a controller whose etcd has no quorum. */
 const STATUS_TIMEOUT_MS = 90_000;

@@ -4,11 +4,11 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import type { CctlContext } from "../../cli/context.ts";
-import { POWER_OFF_TIMEOUT_MS, getWithDeadline } from "../../client/power-off.ts";
+import { POWER_OFF_TIMEOUT_MS, getWithDeadline } from "../../actions/power-off.ts";
 import { isUnknownRoute } from "../../client/too-old.ts";
 import type { RunningMachine, ShutdownRun } from "./model.ts";
 import { isShuttingDown } from "./plan.ts";
-import { mapConcurrently } from "../../client/many-nodes.ts";
+import { mapConcurrently } from "../../nodes/many-nodes.ts";
 
 const POLL_INTERVAL_MS = 2_000;
 

@@ -7,8 +7,8 @@ import type { Secret } from "../../../lib/core/secret.ts";
 import { generateRecoveryKey } from "../../../luks/system/recovery-key.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
-import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
-import { printJsonOrYaml } from "../../client/print-response.ts";
+import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
+import { printJsonOrYaml } from "../../shell/print-response.ts";
 import {
   formatRecoveryKeyNotice,
   isKeyConflict,
@@ -17,7 +17,7 @@ import {
   readStoredRecoveryKeys,
   retireKeysOrWarn,
   sendFirstRecoveryKey,
-} from "../../client/recovery-key.ts";
+} from "../../actions/recovery-key.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import { type StoredRecoveryKey, saveRecoveryKey } from "../../store/recovery-keys.ts";
 import { keyFileFlag, readKeyFileFlag, tryRecoveryKeys } from "./key-sources.ts";

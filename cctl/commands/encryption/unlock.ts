@@ -11,12 +11,12 @@ import type { Secret } from "../../../lib/core/secret.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { type NodeClient, connectTimeoutMs, createNodeClient } from "../../client/client.ts";
-import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
-import { isYesReply } from "../../client/fingerprint.ts";
-import { createProgressLine } from "../../client/follow.ts";
-import { pinAndNameNode } from "../../client/naming.ts";
-import { printJsonOrYaml } from "../../client/print-response.ts";
-import { readStoredRecoveryKeys, warnAboutError } from "../../client/recovery-key.ts";
+import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
+import { isYesReply } from "../../shell/fingerprint.ts";
+import { createProgressLine } from "../../shell/follow.ts";
+import { pinAndNameNode } from "../../nodes/naming.ts";
+import { printJsonOrYaml } from "../../shell/print-response.ts";
+import { readStoredRecoveryKeys, warnAboutError } from "../../actions/recovery-key.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import {
   type PinnedNode,

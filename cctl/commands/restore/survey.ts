@@ -10,7 +10,7 @@ import { type NodeApiEndpoint, formatNodeAddress } from "../../../lib/core/node-
 import { collectResults, ok, type Result } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { type NodeClient, connectTimeoutMs, createNodeClient } from "../../client/client.ts";
-import { mapConcurrently } from "../../client/many-nodes.ts";
+import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { type StoredClusterRecord, readClusterRecords } from "../../store/cluster-record.ts";
 import { compareRecordedClusters, listRecordsOfNode } from "../../store/managed-nodes.ts";
 import { type PinnedNode, nodeHasName } from "../../store/pins.ts";

@@ -6,7 +6,7 @@ import type { AppError } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import type { NodeClient } from "../../client/client.ts";
-import { type VolumeDataOptions, sendWithPasswords, unlockVolumesDuring } from "../../client/volume-restore.ts";
+import { type VolumeDataOptions, sendWithPasswords, unlockVolumesDuring } from "../../actions/volume-restore.ts";
 import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 

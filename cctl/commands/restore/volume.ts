@@ -7,16 +7,16 @@ import { type Result, ok } from "../../../lib/core/result.ts";
 import { formatSize } from "../../../lib/core/size.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
-import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
-import { followOperation } from "../../client/follow.ts";
-import { printJsonOrYaml, printResponseUnlessText } from "../../client/print-response.ts";
+import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
+import { followOperation } from "../../shell/follow.ts";
+import { printJsonOrYaml, printResponseUnlessText } from "../../shell/print-response.ts";
 import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
 import {
   type VolumeDataOptions,
   decryptPasswords,
   readVolumeDataFlags,
   sendWithPasswords,
-} from "../../client/volume-restore.ts";
+} from "../../actions/volume-restore.ts";
 import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
 import { formatPlanSection } from "../../output/plan-section.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";

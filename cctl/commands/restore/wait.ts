@@ -7,7 +7,7 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import type { NodeClient } from "../../client/client.ts";
 import type { CctlContext } from "../../cli/context.ts";
-import { createProgressLine } from "../../client/follow.ts";
+import { createProgressLine } from "../../shell/follow.ts";
 import { escapeControlChars, formatShortDuration } from "../../output/printable.ts";
 import { reconnectIntervalMs } from "../../client/read-stream.ts";
 

@@ -5,8 +5,8 @@ import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { type ApiResponse, createNodeClient, type NodeClient } from "../../client/client.ts";
-import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
-import { printResponse } from "../../client/print-response.ts";
+import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
+import { printResponse } from "../../shell/print-response.ts";
 import { explainTooOld } from "../../client/too-old.ts";
 import { formatGrantTable, REVOCATION_LIMIT_NOTE } from "../../output/kubeconfig-grants.ts";
 

@@ -2,8 +2,8 @@
 import type { RevokeAnswer } from "../../../api/revocation.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
-import { printJsonOrYaml } from "../../client/print-response.ts";
+import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
+import { printJsonOrYaml } from "../../shell/print-response.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { createNodeClient } from "../../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes, type CompletionValues } from "../../cli/context.ts";

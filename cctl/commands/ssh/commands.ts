@@ -6,11 +6,11 @@ import type { ApplyAnswer, ApplyBody } from "../../../api/wire.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { SSH_KEYS_FILE } from "../../../render/host-files.ts";
-import { printJsonOrYaml } from "../../client/print-response.ts";
+import { printJsonOrYaml } from "../../shell/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
-import { sendWriteWithProgress } from "../../client/follow.ts";
+import { sendWriteWithProgress } from "../../shell/follow.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
 import {
   queryEachNode,

@@ -11,15 +11,15 @@ import { isOperationFinished, type Operation } from "../../api/records.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ResolvedNode } from "../store/pins.ts";
 import { withUnsavedNode } from "../store/store.ts";
-import { type ApiResponse, type NodeClient, createNodeClient } from "./client.ts";
+import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import {
   formatOperationProgress,
   operationToResult,
   listOperations,
   createProgressLine,
   sendConfirmWithProgress,
-} from "./follow.ts";
-import { reconnectTimeoutMs, reconnectIntervalMs } from "./read-stream.ts";
+} from "../shell/follow.ts";
+import { reconnectTimeoutMs, reconnectIntervalMs } from "../client/read-stream.ts";
 
 /** A node that cctl does not reach at its new address within this time rolls back. */
 export const DEFAULT_MOVE_TIME_LIMIT = "5m";

@@ -3,7 +3,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { createNodeClient } from "./client.ts";
+import { createNodeClient } from "../client/client.ts";
 import { requireUserConfirmation } from "./confirmation-prompt.ts";
 import { printResponse } from "./print-response.ts";
 

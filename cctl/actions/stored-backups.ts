@@ -8,8 +8,8 @@ import { type ParsedBackup, isInTheFuture, parseBackups, sortBackups } from "../
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import type { NodeClient } from "./client.ts";
-import { readClusterId } from "./same-cluster.ts";
+import type { NodeClient } from "../client/client.ts";
+import { readClusterId } from "../nodes/same-cluster.ts";
 
 export interface BackupListing extends BackupsAnswer {
   /** The ID of the node's cluster, if the node reports one. */

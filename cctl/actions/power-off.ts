@@ -4,8 +4,8 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { type ApiResponse, type NodeClient, createNodeClient, type PendingResponse } from "./client.ts";
-import { queryWithDeadline } from "./many-nodes.ts";
+import { type ApiResponse, type NodeClient, createNodeClient, type PendingResponse } from "../client/client.ts";
+import { queryWithDeadline } from "../nodes/many-nodes.ts";
 
 /** This covers the time limits of k0s's unit and of corium-pods.service, after which the API stops. */
 export const POWER_OFF_TIMEOUT_MS = 14 * 60_000;

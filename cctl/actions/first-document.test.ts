@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { NodeClient } from "./client.ts";
+import type { NodeClient } from "../client/client.ts";
 import { sendFirstDocument } from "./first-document.ts";
 
 const BODY = { document: "role: single\n" };

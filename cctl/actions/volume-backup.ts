@@ -4,10 +4,10 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { choosePauseMs } from "../../lib/wait/poll.ts";
 import type { CctlContext } from "../cli/context.ts";
-import type { NodeClient } from "./client.ts";
-import { createProgressLine, MAX_NODE_POLL_INTERVAL_MS } from "./follow.ts";
-import { reconnectIntervalMs, reconnectTimeoutMs } from "./read-stream.ts";
-import { explainTooOld, isUnknownRoute } from "./too-old.ts";
+import type { NodeClient } from "../client/client.ts";
+import { createProgressLine, MAX_NODE_POLL_INTERVAL_MS } from "../shell/follow.ts";
+import { reconnectIntervalMs, reconnectTimeoutMs } from "../client/read-stream.ts";
+import { explainTooOld, isUnknownRoute } from "../client/too-old.ts";
 
 type Task = VolumeBackupBody["task"];
 type TaskResult = Promise<Result<VolumeBackupAnswer, AppError>>;

@@ -4,14 +4,14 @@ import type { ApplyAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type Operation, isOperationFinished } from "../../api/records.ts";
-import { printResponse, printJsonOrYaml } from "./print-response.ts";
+import { printResponse, printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type NodeClient, createNodeClient } from "./client.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { isYesReply } from "./fingerprint.ts";
-import { type NodeApiWriteOutcome, operationToResult, sendConfirmWithProgress } from "./follow.ts";
+import { isYesReply } from "../shell/fingerprint.ts";
+import { type NodeApiWriteOutcome, operationToResult, sendConfirmWithProgress } from "../shell/follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { reconnectTimeoutMs, reconnectIntervalMs } from "./read-stream.ts";
+import { reconnectTimeoutMs, reconnectIntervalMs } from "../client/read-stream.ts";
 
 export const confirmAndCancelCommands: readonly CctlCommand[] = [
   {

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { ApiResponse, NodeClient } from "./client.ts";
+import type { ApiResponse, NodeClient } from "../client/client.ts";
 
 /** Only a node in service puts an ETag in its plan. */
 const isFirstBootPlan = ({ etag }: ApplyAnswer): boolean => etag === undefined;

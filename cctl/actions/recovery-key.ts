@@ -20,7 +20,7 @@ import {
   retireRecoveryKeys,
   saveRecoveryKey,
 } from "../store/recovery-keys.ts";
-import type { NodeClient } from "./client.ts";
+import type { NodeClient } from "../client/client.ts";
 
 export const requestsEncryption = (documentText: string): boolean =>
   parseDocument(documentText, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document?.install?.encrypt !== undefined;

@@ -3,8 +3,8 @@ import { formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { formatGrantTable } from "../output/kubeconfig-grants.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import type { NodeClient } from "./client.ts";
-import { isUnknownRoute } from "./too-old.ts";
+import type { NodeClient } from "../client/client.ts";
+import { isUnknownRoute } from "../client/too-old.ts";
 
 /** Prints to standard error in every output format. A failure is only a warning, because the restore has succeeded. */
 export async function printRestoredGrants({ io }: CctlContext, client: NodeClient): Promise<void> {

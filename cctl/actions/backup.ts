@@ -7,13 +7,13 @@ import { tapStream } from "../../lib/archive/stream.ts";
 import type { BackupBody } from "../../api/backup.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { readUnverifiedRole } from "../../lib/pki/verify.ts";
-import { followOperation } from "./follow.ts";
+import { followOperation } from "../shell/follow.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { readOrCreateBackupKey } from "../cli/backup-key.ts";
 import type { CctlContext } from "../cli/context.ts";
-import type { NodeClient } from "./client.ts";
+import type { NodeClient } from "../client/client.ts";
 
 export interface VerifiedBackup {
   /** The path on the operator's machine. */

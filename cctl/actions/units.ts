@@ -3,7 +3,7 @@ import { findClosestWord } from "../../config/names.ts";
 import type { ServiceAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { NodeClient } from "./client.ts";
+import type { NodeClient } from "../client/client.ts";
 
 /** The log sources that `cctl logs` accepts on every node, besides the k0s units. */
 export const NON_K0S_LOG_SOURCES = ["corium-apid", "corium-bootstrap", "kernel", "boot"];

@@ -3,10 +3,10 @@ import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type Operation, isOperationFinished } from "../../api/records.ts";
 import type { ApplyAnswer, ResumeAnswer } from "../../api/wire.ts";
-import type { ApiResponse, NodeClient } from "./client.ts";
+import type { ApiResponse, NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { reconnectTimeoutMs, reconnectIntervalMs, streamIdleTimeoutMs } from "./read-stream.ts";
+import { reconnectTimeoutMs, reconnectIntervalMs, streamIdleTimeoutMs } from "../client/read-stream.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { choosePauseMs, pollUntil } from "../../lib/wait/poll.ts";
 

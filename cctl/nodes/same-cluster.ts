@@ -4,7 +4,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { readClusterRecords } from "../store/cluster-record.ts";
 import { compareRecordedClusters } from "../store/managed-nodes.ts";
-import type { NodeClient } from "./client.ts";
+import type { NodeClient } from "../client/client.ts";
 
 /** Returns undefined if the node does not respond or reports no ID. */
 export async function readClusterId(client: NodeClient): Promise<string | undefined> {

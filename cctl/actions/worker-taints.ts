@@ -4,8 +4,8 @@ import type { Document } from "../../config/document.ts";
 import { formatTaint } from "../../k0s/labels/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { NodeClient } from "./client.ts";
-import { explainTooOld } from "./too-old.ts";
+import type { NodeClient } from "../client/client.ts";
+import { explainTooOld } from "../client/too-old.ts";
 
 export const listControllerChanges = (plan: Pick<ApplyAnswer, "kubernetesNode">): readonly KubernetesNodeChange[] =>
   plan.kubernetesNode?.changes.filter(({ needsController }) => needsController) ?? [];

@@ -15,9 +15,9 @@ import type { Secret } from "../../lib/core/secret.ts";
 import { BACKUP_KEY_FLAG, readBackupKey } from "../cli/backup-key.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import type { ApiResponse, NodeClient } from "./client.ts";
-import { requireUserConfirmation } from "./confirmation-prompt.ts";
-import { explainTooOld } from "./too-old.ts";
+import type { ApiResponse, NodeClient } from "../client/client.ts";
+import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
+import { explainTooOld } from "../client/too-old.ts";
 
 export const VOLUME_DATA_FLAG: FlagSpec = {
   name: "volume-data",

@@ -18,7 +18,7 @@ import type { ErrorBody } from "../../api/wire.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { DocumentFile } from "../cli/document-file.ts";
-import { isYesReply } from "./fingerprint.ts";
+import { isYesReply } from "../shell/fingerprint.ts";
 import { readUserText } from "../store/user-text.ts";
 import { selectChartFilesToSend } from "../cli/chart-files.ts";
 

@@ -2,7 +2,7 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
-import { connectTimeoutMs } from "./client.ts";
+import { connectTimeoutMs } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ResolvedNode } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";

@@ -3,9 +3,9 @@ import type { ResetAnswer, ResetBody } from "../../api/wire.ts";
 import { type AppError, appError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import type { ApiResponse, NodeClient } from "./client.ts";
-import { followOperationUntilGone } from "./follow.ts";
-import { isUnknownBodyField } from "./too-old.ts";
+import type { ApiResponse, NodeClient } from "../client/client.ts";
+import { followOperationUntilGone } from "../shell/follow.ts";
+import { isUnknownBodyField } from "../client/too-old.ts";
 
 interface ResetListeners {
   readonly onAccepted?: (response: ApiResponse) => void;

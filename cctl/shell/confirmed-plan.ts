@@ -7,7 +7,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { requireUserConfirmation } from "./confirmation-prompt.ts";
 import { printResponse } from "./print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
-import { createNodeClient, type ApiResponse, type NodeClient } from "./client.ts";
+import { createNodeClient, type ApiResponse, type NodeClient } from "../client/client.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "./follow.ts";
 import { escapeControlChars } from "../output/printable.ts";

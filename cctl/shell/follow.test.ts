@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import type { CctlContext } from "../cli/context.ts";
-import type { NodeClient } from "./client.ts";
+import type { NodeClient } from "../client/client.ts";
 import { waitForNewBootstrap } from "./follow.ts";
 
 test.each([

@@ -11,7 +11,7 @@ import type { CctlCommand, CctlContext, DocumentData } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { type ManagedNode, findManagedNodes } from "../store/managed-nodes.ts";
 import { listCurrentPinnedNodes } from "../store/pins.ts";
-import { mapConcurrently } from "./many-nodes.ts";
+import { mapConcurrently } from "../nodes/many-nodes.ts";
 import { getWithDeadline } from "./power-off.ts";
 
 export const withClusterFileReminder = (command: CctlCommand): CctlCommand => ({

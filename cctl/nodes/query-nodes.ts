@@ -5,7 +5,7 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type ApiResponse, createNodeClient } from "./client.ts";
+import { type ApiResponse, createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { type PinnedNode, formatNodeNameAndAddress, listCurrentPinnedNodes } from "../store/pins.ts";
 import { withNodeListReadOnce } from "../store/store.ts";

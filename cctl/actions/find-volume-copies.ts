@@ -2,7 +2,7 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { StrandedVolume } from "../output/stranded-volumes.ts";
-import type { NodeClient } from "./client.ts";
+import type { NodeClient } from "../client/client.ts";
 import { type VolumeDataOptions, sendWithPasswords } from "./volume-restore.ts";
 
 export interface CopyLookup {

@@ -2,10 +2,10 @@
 import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { NodeClient } from "./client.ts";
+import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { createProgressLine } from "./follow.ts";
-import { reconnectTimeoutMs, reconnectIntervalMs } from "./read-stream.ts";
+import { createProgressLine } from "../shell/follow.ts";
+import { reconnectTimeoutMs, reconnectIntervalMs } from "../client/read-stream.ts";
 
 export type UploadProgressCallback = (bytes: number, leftBytes: number) => void;
 

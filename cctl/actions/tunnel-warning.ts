@@ -4,7 +4,7 @@ import { isSameIpAddress } from "../../config/ip.ts";
 import { parseNodeAddress } from "../../lib/core/node-address.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import type { NodeClient } from "./client.ts";
+import type { NodeClient } from "../client/client.ts";
 
 type PowerAction = "reboot" | "shutdown" | "bootloader-update";
 type TunnelStatus = Partial<Pick<NodeAnswer, "overlay" | "encryption" | "bootloader">>;
