@@ -7,9 +7,10 @@ import type { Result } from "../lib/core/result.ts";
 import type { OpenNodeConnection } from "../lib/client/connection.ts";
 import { type ParsedCommandLine, parseCommandLine } from "./cli/command-line.ts";
 import { formatShellCompletions, findDirFlagValue } from "./cli/completion.ts";
-import { type CctlCommand, cctlExitCodes, exitStatusForError } from "./cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes, exitStatusForError } from "./cli/context.ts";
 import { offlineCommandUsages } from "./commands/offline.ts";
 import { ansiColorizer, plainColorizer, escapeControlChars } from "./output/printable.ts";
+import { printRefusalUnlessText } from "./shell/print-response.ts";
 import { statusCommand } from "./commands/status.ts";
 import { createUnavailableCctlStore, openCctlStore } from "./store/store.ts";
 
@@ -59,20 +60,24 @@ export async function runCctlCommand(
   const dir = storeDir(flags.get("dir"), io);
   if (dir === undefined && command.isStoreOptional !== true) return reportError(io, NO_STORE_DIRECTORY_ERROR);
   const hasColour = io.isTerminal && (io.env["NO_COLOR"] ?? "") === "";
-  const result = await command.run(
-    {
-      io,
-      ...machine,
-      largeFiles: withAbort(machine.largeFiles, io.signal),
-      store:
-        dir === undefined ? createUnavailableCctlStore(NO_STORE_DIRECTORY_ERROR) : openCctlStore(machine.files, dir),
-      output,
-      hasYesFlag: flags.has("yes"),
-      paint: hasColour ? ansiColorizer : plainColorizer,
+  const notified = new Set<string>();
+  const context: CctlContext = {
+    io,
+    ...machine,
+    largeFiles: withAbort(machine.largeFiles, io.signal),
+    store: dir === undefined ? createUnavailableCctlStore(NO_STORE_DIRECTORY_ERROR) : openCctlStore(machine.files, dir),
+    output,
+    hasYesFlag: flags.has("yes"),
+    paint: hasColour ? ansiColorizer : plainColorizer,
+    notify(message) {
+      if (!notified.has(message)) io.err(`cctl: ${message}\n`);
+      notified.add(message);
     },
-    given,
-  );
-  return result.ok ? result.value : reportError(io, result.error);
+  };
+  const result = await command.run(context, given);
+  if (result.ok) return result.value;
+  printRefusalUnlessText(context, result.error);
+  return reportError(io, result.error);
 }
 
 /**

@@ -20,7 +20,7 @@ export async function sendFirstDocument(
   if (confirmation !== undefined) return client.post("/v1/config", { ...body, confirmation }, headers);
 
   // An older node cannot compare plans, so cctl does. The precondition covers the time after that comparison.
-  const current = await client.get("/v1/config", { isQuiet: true });
+  const current = await client.get("/v1/config");
   if (!current.ok && current.error.code !== "unconfigured") return current;
   const replanned = await client.post("/v1/config?dryRun=true", body);
   if (!replanned.ok) return replanned;

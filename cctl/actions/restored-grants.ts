@@ -9,7 +9,7 @@ import { isUnknownRoute } from "../client/too-old.ts";
 /** Prints to standard error in every output format. A failure is only a warning, because the restore has succeeded. */
 export async function printRestoredGrants({ io }: CctlContext, client: NodeClient): Promise<void> {
   const node = escapeControlChars(client.name);
-  const listed = await client.get("/v1/kubeconfigs", { isQuiet: true });
+  const listed = await client.get("/v1/kubeconfigs");
   if (!listed.ok) {
     if (isUnknownRoute(listed.error)) return;
     const reason = escapeControlChars(formatErrorOnOneLine(listed.error));

@@ -43,6 +43,6 @@ export function printTunnelLoss(
 
 /** A node that cannot report its status gets no warning, because a reboot may be what repairs it. */
 export async function warnIfTunnelIsLost(context: CctlContext, client: NodeClient, action: PowerAction): Promise<void> {
-  const status = await client.get("/v1/node", { isQuiet: true });
+  const status = await client.get("/v1/node");
   if (status.ok) printTunnelLoss(context, action, client, status.value.json);
 }

@@ -104,7 +104,7 @@ export async function unlockVolumesDuring<T>(
   const unlock = async (): Promise<void> => {
     while (!stop.signal.aborted) {
       // `follow` reports a node that does not respond.
-      const status = await findClient().get("/v1/volume-restore", { isQuiet: true });
+      const status = await findClient().get("/v1/volume-restore");
       if (status.ok && status.value.json.state !== "pending") return;
       if (status.ok && status.value.json.locked.length > 0) {
         const key = mode === "none" ? ok(undefined) : await readKey(context);

@@ -27,6 +27,16 @@ export interface CctlContext {
   /** True with `--yes`, which answers confirmation prompts in advance. */
   readonly hasYesFlag: boolean;
   readonly paint: Colorizer;
+  /** Reports something that does not affect the result, such as a certificate that expires soon. Repeats are dropped. */
+  readonly notify: (message: string) => void;
+}
+
+/** The part of the context that the API client gets. It has no output streams, so the client cannot print. */
+export interface ClientContext extends Pick<
+  CctlContext,
+  "openConnection" | "files" | "clock" | "random" | "store" | "output" | "notify"
+> {
+  readonly io: Pick<CommandIo, "signal">;
 }
 
 /** The exit codes of cctl. Scripts depend on them; see docs/guides/use-cctl.md. */

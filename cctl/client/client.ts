@@ -16,11 +16,10 @@ import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { formatTooLarge } from "../../lib/core/size.ts";
 import { type NodeConnectOptions, type NodeHttpRequest, lockedNodeError } from "../../lib/client/connection.ts";
 import { streamHttpResponseBody } from "../../lib/client/stream-response.ts";
-import type { CctlContext } from "../cli/context.ts";
+import type { ClientContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { createRevocationSyncHook } from "./send-revocations.ts";
 import { fillNodeNameInResponse, fillNodeNameInJsonLine, fillNodeNamePlaceholders } from "./insert-node-name.ts";
-import { printRefusalUnlessText } from "../shell/print-response.ts";
 import { type PinnedNode, formatNodeNameAndAddress, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
 
 export const connectTimeoutMs = 10_000;
@@ -57,11 +56,7 @@ export interface NodeClient {
   readonly pin: PinnedNode;
   /** The fingerprint of the operator's client certificate, which the node records as the requester of an operation. */
   readonly own: string | undefined;
-  /** With `isQuiet`, a refusal that the caller expects stays out of the JSON or YAML output. */
-  readonly get: <Path extends ApiPath<"GET">>(
-    path: Path,
-    options?: { readonly isQuiet: boolean },
-  ) => PendingResponse<"GET", Path>;
+  readonly get: <Path extends ApiPath<"GET">>(path: Path) => PendingResponse<"GET", Path>;
   readonly post: SendJson<"POST">;
   readonly putJson: SendJson<"PUT">;
   /** Uploads raw bytes. Send a few MiB at a time, because sending data does not reset the idle timeout. */
@@ -91,7 +86,7 @@ export interface NodeClientOptions {
  * counts as unreachable, because the node is booting.
  */
 export async function createNodeClient(
-  context: CctlContext,
+  context: ClientContext,
   node: string,
   { isUpgrading = false, tcpTimeoutMs }: NodeClientOptions = {},
 ): Promise<Result<NodeClient, AppError>> {
@@ -110,13 +105,12 @@ export async function createNodeClient(
   const name = target.value.isNameShared ? pinned.address : nodeNameOrAddress(pinned);
   const credentials = await readCredentials(context);
   if (!credentials.ok) return credentials;
-  const catchUp = createRevocationSyncHook(context, pinned, (quiet) =>
-    createNodeClient(quiet, node, { isUpgrading: true }),
+  const catchUp = createRevocationSyncHook(context, pinned, () =>
+    createNodeClient(context, node, { isUpgrading: true }),
   );
   const call = async <Json>(
     request: NodeHttpRequest,
     signal = context.io.signal,
-    isQuiet = false,
   ): Promise<Result<ApiResponse<Json>, AppError>> => {
     const caughtUp = await catchUp(request.path);
     if (!caughtUp.ok) return caughtUp;
@@ -133,12 +127,11 @@ export async function createNodeClient(
       return err(opened.error.code === "locked" ? lockedNodeError(label, name) : withAddressChangeHint(opened.error));
     const response = await opened.value.call(request);
     if (!response.ok) return { ok: false, error: explainInterruptedWrite(response.error, request, name) };
-    const parsed = parseResponse<Json>(isQuiet ? { ...context, output: "text" } : context, name, response.value);
+    const parsed = parseResponse<Json>(context, name, response.value);
     const isBooting = isUpgrading && request.method === "GET" && response.value.status === 503;
     return !parsed.ok && isBooting ? { ok: false, error: { ...parsed.error, code: "unreachable" } } : parsed;
   };
-  const get: NodeClient["get"] = (path, options) =>
-    call({ method: "GET", path, idleTimeoutMs: 60_000 }, context.io.signal, options?.isQuiet);
+  const get: NodeClient["get"] = (path) => call({ method: "GET", path, idleTimeoutMs: 60_000 });
   return ok({
     label,
     name,
@@ -205,7 +198,7 @@ function explainInterruptedWrite(error: AppError, { method, path }: NodeHttpRequ
 
 type Credentials = NonNullable<NodeConnectOptions["credentials"]>;
 
-export async function readCredentials(context: CctlContext): Promise<Result<Credentials, AppError>> {
+export async function readCredentials(context: ClientContext): Promise<Result<Credentials, AppError>> {
   const { store } = context;
   const certificate = await store.readText("certificate");
   if (!certificate.ok) return certificate;
@@ -224,7 +217,7 @@ export async function readCredentials(context: CctlContext): Promise<Result<Cred
  * Checks the client certificate's expiry locally, because a node that rejects an expired certificate looks like a dead
  * node.
  */
-function checkCertificateExpiry(context: CctlContext, pem: string): Result<void, AppError> {
+function checkCertificateExpiry(context: ClientContext, pem: string): Result<void, AppError> {
   let expiresAtMs: number;
   try {
     expiresAtMs = Date.parse(new X509Certificate(pem).validTo);
@@ -240,14 +233,13 @@ function checkCertificateExpiry(context: CctlContext, pem: string): Result<void,
       hint,
     });
   }
-  if (leftMs < expiryWarningMs)
-    context.io.err(`cctl: warning: your client certificate expires on ${day}\n  hint: ${hint}\n`);
+  if (leftMs < expiryWarningMs) context.notify(`warning: your client certificate expires on ${day}\n  hint: ${hint}`);
   return ok(undefined);
 }
 
 /** Parses a response. The pinned node is trusted to send the type that the route table declares. */
 function parseResponse<Json>(
-  context: CctlContext,
+  context: ClientContext,
   nodeName: string,
   response: { status: number; headers: ReadonlyMap<string, string>; body: string },
 ): Result<ApiResponse<Json>, AppError> {
@@ -261,8 +253,10 @@ function parseResponse<Json>(
   }
   const named = response.body.includes("cctl ") ? fillNodeNameInResponse(json, nodeName) : json;
   if (response.status < 300) return ok({ ...response, json: (context.output === "text" ? named : json) as Json });
-  if (response.body !== "") printRefusalUnlessText(context, { body: response.body, json });
-  const error = errorFromResponse(nodeName, response.status, named);
+  const error = {
+    ...errorFromResponse(nodeName, response.status, named),
+    ...(response.body && { refusal: response.body }),
+  };
   const { reason } = toErrorBody(json);
   if (reason !== "certificate-expired" && reason !== "ca-expired") return { ok: false, error };
   // The certificate is valid by the local clock, or the request would not have been sent. So one of the two clocks is

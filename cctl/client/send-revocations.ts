@@ -6,7 +6,7 @@ import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { REVOKE_CERTIFICATES_ROUTE, type RevokeAnswer, type RevokeCertificatesBody } from "../../api/revocation.ts";
 import { type AppError, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { CctlContext } from "../cli/context.ts";
+import type { ClientContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatNodeNameAndAddress, type PinnedNode, stripNodeNameFromError } from "../store/pins.ts";
 import { readCertificateLedger, updateCertificateLedger } from "../store/revocation-ledger.ts";
@@ -30,15 +30,14 @@ interface PostClient {
  * Creates a client that skips the version skew check, so that no node misses a revocation for being too old or too new
  * for this cctl.
  */
-export type RevocationClientFactory = (context: CctlContext) => Promise<Result<PostClient, AppError>>;
+export type RevocationClientFactory = () => Promise<Result<PostClient, AppError>>;
 
 /** Sends revoked certificates to a node. Prints nothing and does not update the cctl store. */
 export async function sendRevocations(
-  context: CctlContext,
   connect: RevocationClientFactory,
   entries: readonly CertificateLedgerEntry[],
 ): Promise<Result<RevokeAnswer, AppError>> {
-  const client = await connect({ ...context, output: "text", io: { ...context.io, err: () => undefined } });
+  const client = await connect();
   if (!client.ok) return client;
   const body: RevokeCertificatesBody = { certificates: entries.map(({ issuer, serial }) => ({ issuer, serial })) };
   const response = await client.value.post(REVOKE_CERTIFICATES_ROUTE, body);
@@ -59,7 +58,7 @@ const ERRORS_REPORTED_BY_NEXT_REQUEST: readonly ErrorCode[] = ["not-authorised",
  * only warnings.
  */
 export function createRevocationSyncHook(
-  context: CctlContext,
+  context: ClientContext,
   node: PinnedNode,
   connect: RevocationClientFactory,
 ): (path: string) => Promise<Result<void, AppError>> {
@@ -73,12 +72,12 @@ export function createRevocationSyncHook(
 }
 
 async function sendMissedRevocations(
-  context: CctlContext,
+  context: ClientContext,
   node: PinnedNode,
   connect: RevocationClientFactory,
 ): Promise<Result<void, AppError>> {
   const report = (text: string): Result<void, AppError> => {
-    context.io.err(`cctl: ${escapeControlChars(text)}\n`);
+    context.notify(escapeControlChars(text));
     return ok(undefined);
   };
   const ledger = await readCertificateLedger(context.store);
@@ -90,7 +89,7 @@ async function sendMissedRevocations(
     formatCertificateHolders(missed),
     listRevokedCertificates(ledger.value),
   ];
-  const sent = await sendRevocations(context, connect, all);
+  const sent = await sendRevocations(connect, all);
   if (!sent.ok) {
     if (hasErrorCode(sent.error, "unreachable", "interrupted")) return sent;
     if (ERRORS_REPORTED_BY_NEXT_REQUEST.includes(sent.error.code)) return ok(undefined);

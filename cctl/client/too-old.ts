@@ -10,4 +10,6 @@ export const isUnknownBodyField = ({ code, details = [] }: AppError, field: stri
 
 /** Fails with `too-old` if the node does not have the route, and with the error itself otherwise. */
 export const explainTooOld = (error: AppError, message: string, hint: string): Result<never, AppError> =>
-  isUnknownRoute(error) ? fail("too-old", message, { hint }) : err(error);
+  isUnknownRoute(error)
+    ? fail("too-old", message, { hint, ...(error.refusal && { refusal: error.refusal }) })
+    : err(error);

@@ -100,9 +100,9 @@ export async function executeReboots(
 
 /** A node reports `moved` until its next boot. With a CNI of the operator's own, it may never have been Ready. */
 async function isBackAfterReboot({ client, document }: PlannedMachine): Promise<boolean> {
-  const config = await client.get("/v1/config/status", { isQuiet: true });
+  const config = await client.get("/v1/config/status");
   if (!config.ok || config.value.json.reasons.some(({ code }) => code === "moved")) return false;
-  const status = await client.get("/v1/node", { isQuiet: true });
+  const status = await client.get("/v1/node");
   const kubernetes = status.ok ? status.value.json.kubernetes : undefined;
   return kubernetes?.active === true && (kubernetes.nodeReady === true || usesCni(document, "custom"));
 }

@@ -22,7 +22,7 @@ export async function failIfRolledBack(
   client: NodeClient,
   id: string,
 ): Promise<Result<unknown, AppError>> {
-  const found = await client.get(`/v1/operations/${encodeURIComponent(id)}`, { isQuiet: true });
+  const found = await client.get(`/v1/operations/${encodeURIComponent(id)}`);
   if (!found.ok || found.value.json.phase === "awaiting-confirmation") return ok(undefined);
   return followOperation(context, client, id);
 }

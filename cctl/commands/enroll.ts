@@ -18,7 +18,7 @@ import {
 import type { NodeHttpResponse } from "../../lib/client/connection.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
-import { printRefusalUnlessText, printResponse } from "../shell/print-response.ts";
+import { printResponse } from "../shell/print-response.ts";
 import { isYesReply, obtainVerifiedFingerprint } from "../shell/fingerprint.ts";
 import { pinAndNameNode } from "../nodes/naming.ts";
 import { requestsEncryption, sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
@@ -260,8 +260,10 @@ export async function claimNode(context: CctlContext, claim: Claim): Promise<Res
   }
   if (response.value.status !== 200) {
     const json = parseJson(response.value.body);
-    printRefusalUnlessText(context, { body: response.value.body, json });
-    return { ok: false, error: errorFromResponse(formattedAddress, response.value.status, json) };
+    return {
+      ok: false,
+      error: { ...errorFromResponse(formattedAddress, response.value.status, json), refusal: response.value.body },
+    };
   }
   return response;
 }

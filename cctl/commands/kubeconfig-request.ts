@@ -51,7 +51,7 @@ export async function requestKubeconfig(
 ): Promise<KubeconfigResult> {
   const response = await requestFromNode(context, client, grant, server);
   if (!response.ok || server !== undefined) return response;
-  const status = await client.get("/v1/node", { isQuiet: true });
+  const status = await client.get("/v1/node");
   const host = status.ok ? findTunnelInUse(status.value.json, client.pin.address) : undefined;
   if (host === undefined) return response;
   const json = buildTunnelKubeconfig(response.value.json, host);
@@ -73,7 +73,7 @@ async function requestFromNode(
   if (grant === undefined)
     return fetchEmergencyKey(`cctl: note: this is ${EMERGENCY_KEY}; for daily use, pass --user NAME\n`);
   // An older node's refusal of the POST would end up in JSON output, so a quiet request finds out first.
-  const listed = await client.get("/v1/kubeconfigs", { isQuiet: true });
+  const listed = await client.get("/v1/kubeconfigs");
   if (listed.ok) return issueGrant(context, client, grant, server);
   if (!isUnknownRoute(listed.error)) return listed;
   if (grant.role === "admin" && grant.lifetimeSeconds === MAX_KUBECONFIG_LIFETIME_SECONDS)

@@ -81,7 +81,7 @@ async function move(
   const agreed = await requireUserConfirmation(context, `Move ${client.value.label} to ${plan.move?.to}`);
   if (!agreed.ok) return agreed;
   // Their refusals are expected while the node starts, and must stay out of JSON output.
-  const controllers = await findOtherControllers({ ...context, output: "text" }, client.value, plan);
+  const controllers = await findOtherControllers(context, client.value, plan);
   const moved = await moveNode(context, { target: target.value, place, body, plan, controllers });
   if (!moved.ok) return moved;
   const reached = `${moved.value.name ?? "the node"} is reachable at ${formatNodeAddress(place)}`;

@@ -55,7 +55,7 @@ async function listPins(context: CctlContext): Promise<Result<number, AppError>>
 }
 
 async function list(context: CctlContext): Promise<Result<number, AppError>> {
-  const results = await queryNodeStatuses(context, { withinMs: STATUS_TIMEOUT_MS, onWarning: context.io.err });
+  const results = await queryNodeStatuses(context, { withinMs: STATUS_TIMEOUT_MS });
   if (!results.ok) return results;
   if (context.io.signal.aborted) return fail("interrupted", "interrupted");
   const nodes = results.value.map(({ pinned, status }) => ({

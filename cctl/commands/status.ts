@@ -2,7 +2,7 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { printResponse } from "../shell/print-response.ts";
+import { printRefusalUnlessText, printResponse } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes, clusterFileFlag } from "../cli/context.ts";
 import { NO_KNOWN_NODES_ERROR } from "../store/pins.ts";
@@ -70,7 +70,6 @@ async function showOnce(
   args: ParsedArguments,
 ): Promise<Result<number, AppError>> {
   const results = await querySelectedNodes(context, selected, {
-    onWarning: context.io.err,
     onSighting: (nodeResult, at, count) => printNodeStatus(context, nodeResult, at, count),
   });
   if (!results.ok) return results;
@@ -89,7 +88,7 @@ async function showOnce(
 async function watch(context: CctlContext, selected: SelectedNodes): Promise<Result<number, AppError>> {
   const { io, clock } = context;
   for (let round = 0; !io.signal.aborted; round += 1) {
-    const results = await querySelectedNodes(context, selected, round === 0 ? { onWarning: io.err } : {});
+    const results = await querySelectedNodes(context, selected, {});
     if (!results.ok) return results;
     if (io.signal.aborted) break;
     if (results.value.length === 0) return err(NO_KNOWN_NODES_ERROR);
@@ -115,19 +114,14 @@ async function watch(context: CctlContext, selected: SelectedNodes): Promise<Res
  * Prints one node's status. If only one node was queried, its failure becomes the command's error and is not printed
  * here.
  */
-function printNodeStatus(
-  context: CctlContext,
-  { name, status, refusal }: NodeStatusResult,
-  at: number,
-  count: number,
-): void {
+function printNodeStatus(context: CctlContext, { name, status }: NodeStatusResult, at: number, count: number): void {
   const { io, output, paint } = context;
   if (io.signal.aborted) return;
   if (at > 0 && (status.ok || output === "text")) printSeparator(context);
   if (status.ok) {
     printResponse(context, status.value.answer, (node) => formatNodeStatus(node, paint, name, count > 1));
   } else if (output === "text" && count > 1) io.out(formatStatusUnavailable(name, status.error, paint));
-  else if (refusal !== undefined) io.out(refusal);
+  else if (count > 1) printRefusalUnlessText(context, status.error);
 }
 
 const printSeparator = ({ io, output }: CctlContext): void => io.out({ text: "\n", yaml: "---\n", json: "" }[output]);

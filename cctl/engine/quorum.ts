@@ -70,7 +70,7 @@ export const checkControllerCanStopNow = async (
 
 /** If the node does not respond, nothing is assumed about its k0s, so that no quorum check is skipped. */
 export async function withCurrentStatus(node: LiveNode): Promise<LiveNode> {
-  const response = await node.client.get("/v1/node", { isQuiet: true });
+  const response = await node.client.get("/v1/node");
   const { kubernetes: _stale, ...known } = node.status;
   return { ...node, status: response.ok ? response.value.json : known };
 }

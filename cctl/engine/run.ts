@@ -42,7 +42,7 @@ export function createRun(context: CctlContext, nodes: readonly RunNode[], optio
 /** A later phase may change the same documents, and must name their new versions. */
 export async function saveEtags(run: Run, nodes: readonly LiveNode[]): Promise<Result<void, AppError>> {
   for (const { label, client } of nodes) {
-    const config = await client.get("/v1/config", { isQuiet: true });
+    const config = await client.get("/v1/config");
     // Without the new tag, the node refuses that later change as stale.
     if (config.ok) run.etags.set(label, config.value.json.etag);
   }

@@ -18,7 +18,7 @@ export async function inspectNode(client: NodeClient, label = client.label): Pro
   const operation =
     open.value && (open.value.phase === "awaiting-confirmation" ? { pending: open.value } : { running: open.value });
   const node = { label, client, status, ...operation };
-  const config = await client.get("/v1/config", { isQuiet: true });
+  const config = await client.get("/v1/config");
   if (!config.ok) return config.error.code === "unconfigured" ? ok(node) : config;
   const { document: text, etag } = config.value.json;
   const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
@@ -39,7 +39,7 @@ export async function findOpenOperation(client: NodeClient): Promise<Known<Opera
 export async function readClusterState(nodes: readonly RunNode[]): Promise<Known<UpgradeClusterAnswer>> {
   let state: Known<UpgradeClusterAnswer> = fail("no-answer", "no controller is in service");
   for (const { client } of nodes.filter(runsControlPlane)) {
-    const response = await client.get("/v1/upgrade/cluster", { isQuiet: true });
+    const response = await client.get("/v1/upgrade/cluster");
     if (response.ok) return ok(response.value.json);
     state = response;
   }

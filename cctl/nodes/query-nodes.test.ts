@@ -59,6 +59,7 @@ test("queries all known nodes in parallel, lists each once and prints nothing", 
     output: "json",
     hasYesFlag: false,
     paint: plainColorizer,
+    notify: () => undefined,
   };
   const results = await queryNodeStatuses(context);
   if (!results.ok) throw new Error(results.error.message);

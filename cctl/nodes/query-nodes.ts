@@ -20,8 +20,6 @@ export interface NodeStatusResult {
   /** The node's entry in the cctl store. Absent if the store does not know the node. */
   readonly pinned?: PinnedNode;
   readonly status: Result<{ readonly node: NodeAnswer; readonly answer: ApiResponse<NodeAnswer> }, AppError>;
-  /** With `--output json`, the error body to print for a node that refused the request. */
-  readonly refusal?: string;
 }
 
 export interface StatusQueryOptions {
@@ -29,10 +27,6 @@ export interface StatusQueryOptions {
   readonly names?: readonly string[];
   /** A node that takes longer than this counts as unreachable. The time starts when it is queried. */
   readonly withinMs?: number;
-  /**
-   * Receives each distinct warning that would go to standard error, such as that the client certificate expires soon.
-   */
-  readonly onWarning?: (text: string) => void;
   /** Receives each result in order, as soon as it and all earlier ones are available. */
   readonly onSighting?: (nodeResult: NodeStatusResult, at: number, count: number) => void;
 }
@@ -43,24 +37,14 @@ export interface StatusQueryOptions {
  */
 export async function queryNodeStatuses(
   context: CctlContext,
-  { names = [], withinMs, onWarning, onSighting }: StatusQueryOptions = {},
+  { names = [], withinMs, onSighting }: StatusQueryOptions = {},
 ): Promise<Result<readonly NodeStatusResult[], AppError>> {
   const store = withNodeListReadOnce(context.store);
   const known = await store.nodes();
   if (!known.ok) return known;
-  const warnings = new Set<string>();
-  const warn = (text: string): void => {
-    if (!warnings.has(text)) onWarning?.(text);
-    warnings.add(text);
-  };
   const targets = names.length > 0 ? names : listCurrentPinnedNodes(known.value).map(({ address }) => address);
   const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
-  const queries = targets.map(async (text) => {
-    let refusal = "";
-    const io = { ...context.io, out: (line: string) => void (refusal += line), err: warn };
-    const nodeResult = await limit(() => queryNodeStatus({ ...context, store, io }, text, withinMs));
-    return refusal === "" ? nodeResult : { ...nodeResult, refusal };
-  });
+  const queries = targets.map((text) => limit(() => queryNodeStatus({ ...context, store }, text, withinMs)));
   for (const [at, nodeResult] of queries.entries()) {
     const result = await nodeResult;
     onSighting?.(result, at, queries.length);

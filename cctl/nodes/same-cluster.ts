@@ -8,7 +8,7 @@ import type { NodeClient } from "../client/client.ts";
 
 /** Returns undefined if the node does not respond or reports no ID. */
 export async function readClusterId(client: NodeClient): Promise<string | undefined> {
-  const status = await client.get("/v1/node", { isQuiet: true });
+  const status = await client.get("/v1/node");
   return status.ok ? status.value.json.clusterID : undefined;
 }
 

@@ -1,10 +1,12 @@
 /** Prints API responses in the selected output format: text for people, the JSON verbatim, or the same data as YAML. */
 import { stringify } from "yaml";
+import { type AppError, findRefusal } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlCharsInJson, escapeControlChars, escapeControlCharsDeep } from "../output/printable.ts";
 
 /** A response body, as the node sent it and parsed. */
-interface ResponseBody<Json = unknown> {
+export interface ResponseBody<Json = unknown> {
   readonly body: string;
   readonly json: Json;
 }
@@ -24,12 +26,15 @@ export function printResponseUnlessText(context: CctlContext, { body, json }: Re
 }
 
 /**
- * Prints an error response as JSON or YAML. The YAML document has start and end markers, because the command may print
- * other documents before and after it.
+ * Prints the node's response behind an error as JSON or YAML. The YAML document has start and end markers, because the
+ * command may print other documents before and after it.
  */
-export function printRefusalUnlessText(context: CctlContext, response: ResponseBody): void {
-  if (context.output !== "yaml") printResponseUnlessText(context, response);
-  else if (response.body !== "") context.io.out(`---\n${formatYaml(response.json ?? response.body)}...\n`);
+export function printRefusalUnlessText(context: CctlContext, error: AppError): void {
+  const body = findRefusal(error);
+  if (body === undefined) return;
+  const json = parseJson(body);
+  if (context.output === "yaml") context.io.out(`---\n${formatYaml(json ?? body)}...\n`);
+  else printResponseUnlessText(context, { body, json });
 }
 
 /** Prints one line of an NDJSON stream in the selected output format. */

@@ -29,8 +29,9 @@ export async function pollNode(
   const now = () => ({ atMs: context.clock.nowMs(), monotonicMs: context.clock.monotonicMs() });
   try {
     let warning: string | undefined;
-    const options = { names: [address], withinMs: POLL_TIMEOUT_MS, onWarning: (text: string) => (warning = text) };
-    const results = await queryNodeStatuses(createSilentCctlContext(context), options);
+    const options = { names: [address], withinMs: POLL_TIMEOUT_MS };
+    const notify = (message: string): void => void (warning = `cctl: ${message}\n`);
+    const results = await queryNodeStatuses({ ...context, notify }, options);
     onWarning(warning);
     const status = results.ok
       ? (results.value[0]?.status ?? fail("store", "the node is no longer in the local node list"))

@@ -7,5 +7,5 @@ import type { CctlContext } from "../cli/context.ts";
 export function createSilentCctlContext(context: CctlContext, abortSignal?: AbortSignal): CctlContext {
   const { ask: _, ...io } = context.io;
   const signal = abortSignal === undefined ? io.signal : AbortSignal.any([io.signal, abortSignal]);
-  return { ...context, output: "text", io: { ...io, signal, out: () => {}, err: () => {} } };
+  return { ...context, output: "text", notify: () => {}, io: { ...io, signal, out: () => {}, err: () => {} } };
 }

@@ -32,7 +32,7 @@ export async function loadUpgradeNodes(
   for (const address of addresses) {
     // Text output keeps the client from printing refusals, which must not be mixed into the command's single JSON or
     // YAML result.
-    const client = await createNodeClient({ ...context, output: "text" }, address, { isUpgrading: true });
+    const client = await createNodeClient(context, address, { isUpgrading: true });
     if (!client.ok) return client;
     const { label } = client.value;
     if (nodes.some((one) => one.label === label)) return fail("usage", `node ${label} is listed twice`);

@@ -12,6 +12,8 @@ export interface AppError {
   readonly cause?: AppError;
   /** Additional lines of explanation, such as each candidate disk and why it was rejected. */
   readonly details?: readonly string[];
+  /** The body of the API response, if a node refused a request. cctl prints it as its JSON or YAML output. */
+  readonly refusal?: string;
 }
 
 export function appError(code: ErrorCode, message: string, more: Omit<AppError, "code" | "message"> = {}): AppError {
@@ -47,8 +49,13 @@ export function formatError(error: AppError): string {
 export function flattenError({ hint, ...error }: AppError): AppError & { readonly details: readonly string[] } {
   const [message = "", ...below] = formatError(error).split("\n");
   const details = below.map((line) => line.replace(/^ {2}/, ""));
-  return { code: error.code, message, details, ...(hint !== undefined && { hint }) };
+  const refusal = findRefusal(error);
+  return { code: error.code, message, details, ...(hint !== undefined && { hint }), ...(refusal && { refusal }) };
 }
+
+/** Returns the body of the API response that led to an error, if there was one. */
+export const findRefusal = ({ refusal, cause }: AppError): string | undefined =>
+  refusal ?? (cause && findRefusal(cause));
 
 /** Removes the full stop from a tool's message, so that more text can follow it. */
 export const stripTrailingPeriod = (text: string): string => text.replace(/(?<=[a-z])\.$/, "");

@@ -55,4 +55,5 @@ export const createQuietCctlContext = (
   output: "text",
   hasYesFlag: false,
   paint: plainColorizer,
+  notify: () => undefined,
 });

@@ -36,7 +36,7 @@ async function runRecoveryKeyCommand(context: CctlContext, args: ParsedArguments
   const given = await readKeyFileFlag(context, args);
   if (!given.ok) return given;
   // With JSON output, the client would print the refusal of each outdated key that is tried.
-  const client = await createNodeClient({ ...context, output: "text" }, args.positionals[0] ?? "");
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const { label, name } = client.value;
   const status = await client.value.get("/v1/node");

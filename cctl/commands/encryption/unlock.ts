@@ -226,7 +226,7 @@ async function queryBootedNode(
     if (!moved.ok) return moved;
   }
   // With JSON output, the client would print each refusal of a node that is still starting.
-  const client = await createNodeClient({ ...context, output: "text" }, typed);
+  const client = await createNodeClient(context, typed);
   if (!client.ok) return client;
   const status = await client.value.get("/v1/node");
   if (!status.ok) return status;

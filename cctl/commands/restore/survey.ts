@@ -116,7 +116,7 @@ async function inspectCandidate(
     return refuseIfExpected(`run \`cctl trust ${where}\` (\`cctl enroll ${where}\` if it is new), or power it off`);
   const client = await createNodeClient(context, pin.address);
   if (!client.ok) return client;
-  const status = await client.value.get("/v1/node", { isQuiet: true });
+  const status = await client.value.get("/v1/node");
   if (!status.ok) return refuseIfExpected(`check \`cctl status ${client.value.name}\`, or power it off`, status.error);
   const { role, hostname } = status.value.json;
   const membership = checkMembership(survivor, candidate, status.value.json);
@@ -124,7 +124,7 @@ async function inspectCandidate(
   if (membership === "unknown")
     return refuse(`if it is a member, repair the network between it and ${survivor.client.name}, or power it off`);
   // Every release has this route, which reads the members from etcd and so succeeds only with quorum.
-  const members = await client.value.get("/v1/upgrade/cluster", { isQuiet: true });
+  const members = await client.value.get("/v1/upgrade/cluster");
   return ok([{ client: client.value, hostname, hasQuorum: members.ok }]);
 }
 

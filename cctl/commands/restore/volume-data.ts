@@ -27,7 +27,7 @@ export async function findRestoreToContinue(
   client: NodeClient,
   { sha256, document }: RestoreBody,
 ): Promise<FirstBootRestore | undefined> {
-  const progress = await client.get("/v1/restore", { isQuiet: true });
+  const progress = await client.get("/v1/restore");
   if (!progress.ok || progress.value.json?.firstBoot?.sha256 !== sha256) return undefined;
   const { state, firstBoot } = progress.value.json;
   // With a document, the command cannot mean a second restore, because a node in service refuses one.

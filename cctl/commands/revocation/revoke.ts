@@ -69,11 +69,6 @@ async function revocableCompletions(store: CctlStore | undefined): Promise<Compl
   return { NAME: active.flatMap(({ name }) => name ?? []), HEX: active.map(({ serial }) => serial) };
 }
 
-const clientFactoryFor =
-  (address: string): RevocationClientFactory =>
-  (context) =>
-    createNodeClient(context, address, { isUpgrading: true });
-
 async function readRevocationContext({ store }: CctlContext): Promise<Result<RevocationContext, AppError>> {
   const [ca, own, ledger] = await Promise.all([
     store.readText("ca"),
@@ -120,7 +115,7 @@ async function revoke(context: CctlContext, args: ParsedArguments): Promise<Resu
   }
   // Send to nodes that already received them too, because a disk restored to an earlier state keeps its fingerprint.
   const deliveries = startNodeQueries(context, groupKnownNodesByFingerprint(pins.value), (nodeContext, address) =>
-    sendRevocations(nodeContext, clientFactoryFor(address), all),
+    sendRevocations(() => createNodeClient(nodeContext, address, { isUpgrading: true }), all),
   );
   const outcomes = await Promise.all(
     deliveries.map(async (delivery): Promise<Outcome> => {

@@ -183,7 +183,7 @@ async function changeKeys(
 ): Promise<Result<number, AppError>> {
   const nodes = await resolveTargetNodes(context, args.positionals);
   if (!nodes.ok) return nodes;
-  const queried = await queryEachNode({ ...context, output: "text" }, nodes.value, (nodeContext, address) =>
+  const queried = await queryEachNode(context, nodes.value, (nodeContext, address) =>
     planKeyChange(nodeContext, address, keyChange),
   );
   if (!queried.ok) return queried;
