@@ -12,9 +12,9 @@ import { checkPhases, withChangeRecord } from "../engine/execute.ts";
 import { formatLabels } from "../engine/model.ts";
 import { listHubPeers } from "../output/hub-peers.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { createApplyRun, executeClusterPlan } from "./execute.ts";
-import { saveAppliedTunnels } from "./hub-store.ts";
-import { writeKubeconfig } from "./kubeconfig.ts";
+import { createApplyRun, executeClusterPlan } from "./execute/execute.ts";
+import { saveAppliedTunnels } from "./discover/hub-store.ts";
+import { writeKubeconfig } from "./kubeconfig/write.ts";
 import { type ClusterPlan, problemFromError } from "./model.ts";
 import {
   formatClusterPlan,
@@ -26,11 +26,11 @@ import {
   listRefusingNodes,
   toPlanJson,
 } from "./output.ts";
-import { planCluster } from "./plan.ts";
-import type { SecretSources } from "./secrets.ts";
+import { planCluster } from "./plan/plan.ts";
+import type { SecretSources } from "./discover/secrets.ts";
 import type { ApplySession } from "./session.ts";
-import { takeClusterSnapshot } from "./snapshot.ts";
-import { verifyMachines, warnAboutUnhealthyMachines } from "./verify.ts";
+import { takeClusterSnapshot } from "./discover/snapshot.ts";
+import { verifyMachines, warnAboutUnhealthyMachines } from "./execute/verify.ts";
 
 export interface ApplyOptions extends SecretSources {
   /** The cluster file's path, as the operator typed it. */

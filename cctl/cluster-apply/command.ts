@@ -20,7 +20,7 @@ import type { NetbootServer } from "../netboot/model.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { hasOtherRecordedMac } from "../store/cluster-select.ts";
 import { type ApplyOptions, applyClusterFile } from "./apply-file.ts";
-import { reportDeferredErrors } from "./deferred-errors.ts";
+import { reportDeferredErrors } from "./plan/deferred-errors.ts";
 import { isNamedIn } from "./model.ts";
 import { REQUEST_FLAGS, readApplyRequest } from "./flags.ts";
 import { BACKUP_KEY_FLAG } from "../cli/backup-key.ts";

@@ -12,8 +12,8 @@ import { formatPlanSection } from "../output/plan-section.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
 import { formatStrandedVolumes } from "../output/stranded-volumes.ts";
-import { describeUnreachableVolumes } from "./departure-volumes.ts";
-import { listStayingControllers } from "./lint.ts";
+import { describeUnreachableVolumes } from "./plan/departure-volumes.ts";
+import { listStayingControllers } from "./plan/lint.ts";
 import {
   type ClusterPlan,
   type Departure,
@@ -25,8 +25,8 @@ import {
   listUnlistedMembers,
   needsFirstBoot,
 } from "./model.ts";
-import { hasMove } from "./plan-move.ts";
-import { canDrain } from "./plan.ts";
+import { hasMove } from "./plan/move.ts";
+import { canDrain } from "./plan/plan.ts";
 
 const SHARED_NAME_NOTE =
   "you already have a cluster of this name, and this plan creates a separate one; to tell them apart, choose another name in cluster.name";

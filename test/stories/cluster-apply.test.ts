@@ -16,7 +16,7 @@ setDefaultTimeout(120_000);
 
 const MESH = "mesh: { network: 10.9.0.0/24 }";
 const VIP = "controllers: { ha: { enabled: true, virtualIP: 10.0.0.50/24 } }";
-/** A loopback address is no valid peer, so cctl/cluster-apply/documents.test.ts tests `auto`. */
+/** A loopback address is no valid peer, so cctl/cluster-apply/discover/documents.test.ts tests `auto`. */
 const vipWithPeers = (count: number): string =>
   VIP.replace("/24", `/24, unicastPeers: [${["10.0.0.2", "10.0.0.3"].slice(0, count).join()}]`);
 const allWith = (fields: string): string => `all: { cluster: { name: shop, endpoint: 10.0.0.50 }, ${fields} }`;

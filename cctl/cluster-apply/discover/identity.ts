@@ -1,0 +1,66 @@
+/** Checks that `cctl cluster apply` has found the machines of its file, before it names or plans any of them. */
+import { findDocumentHubAddress, isInHubNetwork } from "../../../config/cluster/hub.ts";
+import type { Finding } from "../../../lib/core/finding.ts";
+import {
+  type ExpectedCluster,
+  findOtherSite,
+  findWrongMachines,
+  formatCorrectEntryHint,
+  listReportedMacs,
+} from "../../nodes/identity.ts";
+import { type InspectedMachine, type PlannedMachine, planProblem, problemFromError } from "../model.ts";
+import { type SiteFacts, findStrangerOnLan, findUncheckedAddress } from "../plan/tunnel.ts";
+import { isBeingSetUp } from "../plan/select.ts";
+
+/** Returns the machines that are not the ones in the file, with the evidence as their problems. */
+export function listMisidentifiedMachines(
+  expected: ExpectedCluster,
+  machines: readonly InspectedMachine[],
+  site: SiteFacts,
+): readonly PlannedMachine[] {
+  const wrong = findWrongMachines(expected, machines);
+  return machines.flatMap((one): PlannedMachine | [] => {
+    const error = findOtherSite(one, findDocumentHubAddress(one.current?.document), expected) ?? wrong.get(one);
+    const problem =
+      findOtherDocument(one) ??
+      (error && problemFromError(error)) ??
+      findNamesake(one, site) ??
+      findStrangerOnLan(one, site) ??
+      findUncheckedAddress(one, site);
+    if (problem === undefined) return [];
+    return { ...one, action: "none", text: "", document: one.machine.settings, secrets: {}, problems: [problem] };
+  });
+}
+
+function findOtherDocument(one: InspectedMachine): Finding | undefined {
+  const { machine, status, current, pin } = one;
+  // A machine that is being set up gets no dry run, so nothing else would keep it from getting a join token.
+  if (current === undefined || !(status.bootstrapped || isBeingSetUp(one))) return undefined;
+  const { role, node, cluster } = current.document;
+  const name = node.name ?? status.hostname;
+  // A node in service refuses another role itself, and a worker that was built by hand may not name its cluster.
+  const isOtherRole = !status.bootstrapped && role !== machine.role;
+  const isOtherCluster = cluster.name !== machine.settings.cluster.name && !(status.bootstrapped && role === "worker");
+  if (name.toLowerCase() === machine.name.toLowerCase() && !isOtherRole && !isOtherCluster) return undefined;
+  const state = status.bootstrapped ? "in service" : "being set up";
+  return planProblem(
+    "other-machine",
+    `the machine at ${pin.address} is ${state} as ${role} ${name} of cluster ${cluster.name}`,
+    `${formatCorrectEntryHint(machine)}; a node takes another name, role or cluster only after \`cctl reset\``,
+  );
+}
+
+/** Two sites from one template differ in no name, so only the pin or a MAC address shows that they traded addresses. */
+function findNamesake({ machine, pin, status }: InspectedMachine, { cluster, pins }: SiteFacts): Finding | undefined {
+  const own = pins.filter(({ fingerprint }) => fingerprint === pin.fingerprint);
+  if (own.some(({ address }) => isInHubNetwork(cluster.hub?.network, address))) return undefined;
+  if (machine.mac !== undefined && listReportedMacs(status) !== undefined) return undefined;
+  const expected = pins.find(({ address, name }) => address === pin.address && name === machine.name);
+  const [found] = own;
+  if (expected === undefined || found === undefined || expected.fingerprint === pin.fingerprint) return undefined;
+  return planProblem(
+    "other-machine",
+    `the machine at ${pin.address} is not the ${machine.name} that you know there, but the node that you know at ${found.address}`,
+    `${formatCorrectEntryHint(machine)}; if this is the machine that you mean, run \`cctl trust ${pin.address}\``,
+  );
+}

@@ -1,0 +1,101 @@
+/** Supplies the secret files that the machines' documents refer to. */
+import { join } from "node:path";
+import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef } from "../../../config/secret-files.ts";
+import { type AppError, fail, hasErrorCode } from "../../../lib/core/app-error.ts";
+import { type Result, ok } from "../../../lib/core/result.ts";
+import type { CctlContext } from "../../cli/context.ts";
+import { type SecretsByName, readSecretFileToSend } from "../../actions/secrets.ts";
+import { isUnknownRoute } from "../../client/too-old.ts";
+import type { RenderedMachine } from "./documents.ts";
+import { isGrowingController } from "../plan/grow.ts";
+import { type InspectedMachine, isController, isNamedIn } from "../model.ts";
+import type { ApplySession } from "../session.ts";
+import { readLocalChartFiles } from "../../cli/chart-files.ts";
+import { isChartFileName, listChartFiles } from "../../../config/chart-files.ts";
+
+/** VRRP uses at most eight characters. 64 symbols make each of them uniformly random. */
+const PASSWORD_ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._";
+const PASSWORD_LENGTH = 8;
+
+export interface SecretSources {
+  /** The secrets from `--secret`. */
+  readonly explicit: SecretsByName;
+  /** The directory of the cluster file. Absent for standard input. */
+  readonly directory: string | undefined;
+}
+
+export type ReadSecret = (file: SecretFileRef) => Promise<Result<string | undefined, AppError>>;
+
+/** Returns the function that reads the secrets of this run, and the VRRP password that new controllers get. */
+export async function openSecretReader(
+  { context, record, request }: ApplySession,
+  machines: readonly RenderedMachine[],
+  { isNewCluster, ...sources }: SecretSources & { readonly isNewCluster: boolean },
+): Promise<Result<{ readonly read: ReadSecret; readonly vrrpPassword: string | undefined }, AppError>> {
+  // All controllers have the same add-ons.
+  const named = new Map(machines.flatMap(({ document }) => listChartFiles(document)).map((file) => [file.field, file]));
+  const charts = await readLocalChartFiles(context, [...named.values()], sources.directory);
+  if (!charts.ok) return charts;
+  const getsFirstVip = machines.some((one) => isGrowingController(one) && one.document.ha.enabled);
+  const hasNewVipController =
+    getsFirstVip ||
+    machines.some(
+      ({ status, document, machine }) =>
+        (!status.bootstrapped || isNamedIn(request.replace, machine)) && document.ha.enabled,
+    );
+  const password = hasNewVipController ? await readVrrpPasswordInUse(machines) : ok(undefined);
+  if (!password.ok) return password;
+  const inUse = password.value;
+  // In an existing cluster the recorded password may have been rotated, and two passwords mean two holders of the VIP.
+  const generated =
+    hasNewVipController && (isNewCluster || getsFirstVip)
+      ? (record.get().vrrpPassword ?? generateVrrpPassword(context))
+      : undefined;
+  const read: ReadSecret = async (file) => {
+    if (isChartFileName(file.name)) return ok(charts.value.find(({ name }) => name === file.name)?.text);
+    const isVrrp = file.field.startsWith("ha.");
+    if (isVrrp && inUse !== undefined) return ok(inUse);
+    const supplied = await readSuppliedSecret(context, sources, file);
+    return supplied.ok && isVrrp ? ok(supplied.value ?? generated) : supplied;
+  };
+  return ok({ read, vrrpPassword: inUse ?? generated });
+}
+
+/**
+ * Returns the VRRP password that controllers already use, which wins over any other because two passwords would mean
+ * two holders of the virtual IP. Returns undefined if each of them has none, or is too old to report it.
+ */
+export async function readVrrpPasswordInUse(
+  machines: readonly InspectedMachine[],
+): Promise<Result<string | undefined, AppError>> {
+  const holders = machines.filter((one) => isController(one) && one.current?.document.ha.enabled === true);
+  const inServiceFirst = holders.toSorted((a, b) => Number(b.status.bootstrapped) - Number(a.status.bootstrapped));
+  let result: Result<undefined, AppError> = ok(undefined);
+  for (const { client, machine } of inServiceFirst) {
+    const response = await client.get("/v1/ha/password");
+    if (response.ok) return ok(response.value.json.password);
+    if (hasErrorCode(response.error, "secret-missing", "no-ha") || isUnknownRoute(response.error)) continue;
+    result = fail(response.error.code, `failed to read the VRRP password of ${machine.name}`, {
+      cause: response.error,
+      hint: `cctl status ${client.name}`,
+    });
+  }
+  return result;
+}
+
+export const generateVrrpPassword = ({ random }: CctlContext): string =>
+  Array.from(random.bytes(PASSWORD_LENGTH), (byte) => PASSWORD_ALPHABET[byte & 63]).join("");
+
+/** Returns a secret from `--secret` or from `secrets/` next to the cluster file, or undefined if it is in neither. */
+export async function readSuppliedSecret(
+  context: CctlContext,
+  { explicit, directory }: SecretSources,
+  { name }: Pick<SecretFileRef, "name">,
+): Promise<Result<string | undefined, AppError>> {
+  if (Object.hasOwn(explicit, name)) return ok(explicit[name]);
+  if (directory === undefined) return ok(undefined);
+  const path = join(directory, SECRETS_SUBDIRECTORY_NAME, name);
+  const stats = await context.files.stat(path);
+  if (!stats.ok) return stats;
+  return stats.value === null ? ok(undefined) : readSecretFileToSend(context, name, path, path);
+}

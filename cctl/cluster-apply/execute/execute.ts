@@ -1,0 +1,90 @@
+/** Executes a plan of `cctl cluster apply`. */
+import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import { type Result, ok } from "../../../lib/core/result.ts";
+import { rollBackPendingChange } from "../../actions/confirm.ts";
+import { MAX_CONCURRENT_NODES, mapConcurrently } from "../../nodes/many-nodes.ts";
+import { type PhaseExecutors, executePhases, failuresToResult } from "../../engine/execute.ts";
+import { forEachNode } from "../../engine/for-each-node.ts";
+import { executeRollingChange } from "../../engine/rolling-change.ts";
+import { type Run, createRun } from "../../engine/run.ts";
+import { executeSharedChange } from "../../engine/shared-change.ts";
+import { runFirstBoots } from "./first-boots.ts";
+import { backUpControllers, growCluster } from "./grow.ts";
+import { executeNodeUpdates } from "../discover/labels.ts";
+import { listStayingControllers } from "../plan/lint.ts";
+import type { ApplyPhase, ClusterPlan, MachinePhase, RollBackPhase } from "../model.ts";
+import { executeMoves, executeReboots } from "./move-machines.ts";
+import { restartsControllerOnRollback } from "../plan/plan.ts";
+import { drainMachines, removeMembers, resetMachines } from "./remove-machines.ts";
+import type { ApplySession } from "../session.ts";
+
+export function createApplyRun({ context, report, changes }: ApplySession, plan: ClusterPlan): Run {
+  const { members, departures } = plan;
+  const controllers = listStayingControllers(plan);
+  const leaving = new Set(departures.map(({ name }) => name));
+  const hasSoleController =
+    members.ok &&
+    controllers.length === 1 &&
+    members.value.filter(({ name, isController }) => isController && !leaving.has(name)).length === 1;
+  return createRun(context, controllers, { report, changes, hasSoleController });
+}
+
+export async function executeClusterPlan(session: ApplySession, plan: ClusterPlan): Promise<Result<void, AppError>> {
+  const executors: PhaseExecutors<ApplyPhase> = {
+    "remove-members": (run, phase) => removeMembers(session, run, phase),
+    "roll-back": rollBackInterruptedChanges,
+    drain: drainMachines,
+    reset: (run, phase) => resetMachines(session, run, phase),
+    move: (run, phase) => executeMoves(session, run, phase),
+    "reboot-moved": executeReboots,
+    "store-secrets": storeSecrets,
+    backup: backUpControllers,
+    grow: growCluster,
+    "shared-change": executeSharedChange,
+    "rolling-change": executeRollingChange,
+    "update-nodes": executeNodeUpdates,
+    join: (run, phase) => runFirstBoots(session, run, plan, phase),
+  };
+  const fresh = await checkPlanIsCurrent(plan);
+  return fresh.ok ? executePhases(createApplyRun(session, plan), plan.phases, executors) : fresh;
+}
+
+/** Each node refuses a stale change itself, but by then an earlier phase may have changed other nodes. */
+async function checkPlanIsCurrent({ machines }: ClusterPlan): Promise<Result<void, AppError>> {
+  const changing = machines.filter(({ status, action }) => status.bootstrapped && action !== "none");
+  const results = await mapConcurrently(changing, async ({ label, client, current }) => {
+    const config = await client.get("/v1/config");
+    if (!config.ok) return config;
+    if (config.value.json.etag === current?.etag) return ok(undefined);
+    return fail("changed-in-between", `another document was applied to ${label} after the plan was made`, {
+      hint: "run the same command again to see a new plan",
+    });
+  });
+  return results.find((result) => !result.ok) ?? ok(undefined);
+}
+
+async function rollBackInterruptedChanges(run: Run, { nodes }: RollBackPhase): Promise<Result<void, AppError>> {
+  const failures = await forEachNode(run, nodes, {
+    last: "vip-holder",
+    batchSize: MAX_CONCURRENT_NODES,
+    stopsController: restartsControllerOnRollback,
+    async work(node) {
+      run.report(node.label, "rolling back the unconfirmed change");
+      const rollback = rollBackPendingChange(run.context, { client: node.client, id: node.pending?.id ?? "" });
+      return run.changes.track(node, "unconfirmed change", "rolled back", await rollback);
+    },
+  });
+  return failuresToResult(failures, (label) => `failed to roll back the unconfirmed change on ${label}`);
+}
+
+async function storeSecrets(run: Run, { nodes }: MachinePhase<"store-secrets">): Promise<Result<void, AppError>> {
+  const failures = await forEachNode(run, nodes, {
+    batchSize: MAX_CONCURRENT_NODES,
+    async work(node) {
+      const { client, secrets, answer } = node;
+      const write = client.post("/v1/config", { secrets }, { "If-Match": answer?.etag ?? "*" });
+      return run.changes.track(node, "secrets", "stored", await write);
+    },
+  });
+  return failuresToResult(failures, (label) => `failed to store the secrets on ${label}`);
+}

@@ -1,0 +1,200 @@
+/**
+ * Brings new machines into service. All get their documents at once, so that they install and prepare their disks in
+ * parallel. A machine joins only when it gets its token: the controllers one at a time, and then the workers.
+ */
+import { JOIN_TOKEN_SECRET } from "../../../config/cluster/render.ts";
+import { secretFilePath } from "../../../config/secret-files.ts";
+import { type AppError, fail, formatError, hasErrorCode } from "../../../lib/core/app-error.ts";
+import { type Result, ok } from "../../../lib/core/result.ts";
+import type { NodeClient } from "../../client/client.ts";
+import { sendFirstDocument } from "../../actions/first-document.ts";
+import { MAX_CONCURRENT_NODES } from "../../nodes/many-nodes.ts";
+import { sendRecoveryKeyIfNeeded } from "../../actions/recovery-key.ts";
+import { type JoinRole, createSharedJoinTokens } from "../../cluster/join-tokens.ts";
+import { type DeferredToken, type FirstBootWatch, POLL_INTERVAL_MS, followFirstBoot } from "../../cluster/join.ts";
+import { forEachNode } from "../../engine/for-each-node.ts";
+import type { Run } from "../../engine/run.ts";
+import { forgetMediaKey } from "../../media/keys.ts";
+import { stripNodeNameFromError } from "../../store/pins.ts";
+import { followMovedMachine } from "../discover/locate.ts";
+import {
+  type ClusterPlan,
+  type MachinePhase,
+  type PlannedMachine,
+  formatMachineNames,
+  isController,
+} from "../model.ts";
+import { followWithVolumeRestore, prepareVolumeRestore } from "../discover/restore-volumes.ts";
+import { type ApplySession, interruptedFailure } from "../session.ts";
+
+/** With many machines, each is polled less often, so that the total rate of requests stays the same. */
+const MACHINES_AT_FULL_RATE = 20;
+const WAITING_STATE = "has its document, and is not in service yet";
+
+interface FirstBoots {
+  readonly session: ApplySession;
+  readonly intervalMs: number;
+  /** Aborted when the run ends. */
+  readonly signal: AbortSignal;
+}
+
+const needsToken = ({ document }: PlannedMachine): boolean =>
+  document.join?.tokenFrom?.file === secretFilePath(JOIN_TOKEN_SECRET);
+
+const joinRoleOf = (planned: PlannedMachine): JoinRole => (isController(planned) ? "controller" : "worker");
+
+export async function runFirstBoots(
+  session: ApplySession,
+  run: Run,
+  plan: ClusterPlan,
+  { nodes: machines }: MachinePhase<"join">,
+): Promise<Result<unknown, AppError>> {
+  const sent = await sendDocuments(session, run, plan);
+  if (!sent.ok) return sent;
+  const stop = new AbortController();
+  const boots: FirstBoots = {
+    session,
+    intervalMs: POLL_INTERVAL_MS * Math.max(1, machines.length / MACHINES_AT_FULL_RATE),
+    signal: AbortSignal.any([stop.signal, session.context.io.signal]),
+  };
+  const failures = new Map<PlannedMachine, AppError>();
+  const joined = new Set<PlannedMachine>();
+  const finished = new Set<PlannedMachine>();
+  const issuers = run.controllers.map(({ client }) => client);
+  const tokenFor = createSharedJoinTokens(session.context, issuers, boots.signal);
+  /** Creates the tokens ahead of their use, because a controller responds slowly while another one joins etcd. */
+  const prepareTokens = (): void => {
+    const waiting = machines.filter((one) => needsToken(one) && !joined.has(one));
+    if (issuers.length > 0) for (const role of new Set(waiting.map(joinRoleOf))) void tokenFor(role);
+  };
+  const start = async (one: PlannedMachine, after: PlannedMachine | undefined): Promise<void> => {
+    const findPredecessor = () => (after === undefined || joined.has(after) ? undefined : after.machine.name);
+    const obtain = () => {
+      // The token is a change also for a machine that got its document in an earlier run.
+      run.changes.set(one, "", WAITING_STATE);
+      return tokenFor(joinRoleOf(one));
+    };
+    const result = await bringIntoService(boots, one, { findPredecessor, obtain }, () => joined.add(one));
+    if (result.ok) {
+      joined.add(one);
+      finished.add(one);
+      run.changes.set(one, "", one.machine.name === plan.founder ? "created the cluster" : "joined the cluster");
+      if (!isController(one)) return;
+      issuers.push(result.value);
+      if (issuers.length === 1) prepareTokens();
+    } else if (!boots.signal.aborted) {
+      failures.set(one, result.error);
+      run.changes.set(one, "", "has its document, but its setup failed");
+      // No further token is sent, because the cluster does not have the planned set of controllers.
+      if (isController(one)) stop.abort();
+    }
+  };
+  const isFounder = ({ machine }: PlannedMachine): boolean => machine.name === plan.founder;
+  const controllers = machines.filter(isController).toSorted((a, b) => Number(isFounder(b)) - Number(isFounder(a)));
+  prepareTokens();
+  const predecessors = new Map(controllers.map((one, at) => [one, controllers[at - 1]]));
+  // All machines are followed together, because each waits for its own turn to join.
+  await forEachNode(run, [...controllers, ...machines.filter((one) => !isController(one))], {
+    batchSize: machines.length,
+    work: async (one) => ok(await start(one, isController(one) ? predecessors.get(one) : controllers.at(-1))),
+  });
+  stop.abort();
+  if (session.context.io.signal.aborted) return interruptedFailure();
+  return failures.size === 0 ? ok(undefined) : summarizeFailures(machines, failures, finished);
+}
+
+async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan): Promise<Result<unknown, AppError>> {
+  const machines = plan.machines.filter(({ action }) => action === "set-up");
+  const failures = new Map<PlannedMachine, AppError>();
+  const received: PlannedMachine[] = [];
+  const send = async (one: PlannedMachine): Promise<void> => {
+    const { machine, client, text, secrets, current, answer } = one;
+    const body = { document: text, secrets, ...(plan.request.acknowledgesPatch ? { acknowledge: true } : {}) };
+    const keySent = await sendRecoveryKeyIfNeeded(session.context, client, text);
+    const prepared = keySent.ok ? await prepareVolumeRestore(one) : keySent;
+    const response = prepared.ok ? await sendFirstDocument(client, body, answer) : prepared;
+    // A machine that has just rebooted from its disk may have started on the same document by itself.
+    const hasStarted = !response.ok && response.error.code === "busy" && current?.text === text;
+    if (!response.ok && hasErrorCode(response.error, "unreachable", "interrupted"))
+      run.changes.set(one, "", "may have its document");
+    if (!response.ok && !hasStarted) return void failures.set(one, response.error);
+    run.changes.set(one, "", WAITING_STATE);
+    received.push(one);
+    if (machine.mac !== undefined) session.installedMacs.add(machine.mac);
+    session.report(machine.name, "got its document");
+  };
+  // The founder goes first: the other documents make sense only if it has its own.
+  const founder = machines.find(({ machine }) => machine.name === plan.founder);
+  if (founder !== undefined) {
+    const { name, address, mac } = founder.machine;
+    const foundingMachine = {
+      name,
+      fingerprint: founder.pin.fingerprint,
+      ...(address && { address }),
+      ...(mac && { mac }),
+    };
+    // The record is written first, because the document may arrive even if this run never sees the response.
+    const saved = await session.record.save([], { foundingMachine });
+    if (!saved.ok) return saved;
+    await send(founder);
+  }
+  const others = failures.size === 0 ? machines.filter((one) => one !== founder) : [];
+  await forEachNode(run, others, { batchSize: MAX_CONCURRENT_NODES, work: async (one) => ok(await send(one)) });
+  const recorded = await session.record.save(received.map(({ machine }) => [machine.name, { isDocumentSent: true }]));
+  if (session.context.io.signal.aborted) return interruptedFailure();
+  return failures.size === 0 ? recorded : summarizeFailures(machines, failures, new Set());
+}
+
+/** Waits until one machine is in service, and sends its join token once the machine before it has joined. */
+async function bringIntoService(
+  { session, intervalMs, signal }: FirstBoots,
+  planned: PlannedMachine,
+  turn: Pick<DeferredToken, "findPredecessor" | "obtain">,
+  onJoined: () => void,
+): Promise<Result<NodeClient, AppError>> {
+  const { context, report } = session;
+  const { machine, current } = planned;
+  let located = planned;
+  const watch: FirstBootWatch = {
+    intervalMs,
+    signal,
+    onJoined,
+    report: (activity) => report(machine.name, activity),
+    token: needsToken(planned)
+      ? { ...turn, secretName: JOIN_TOKEN_SECRET, mayHaveOldToken: current !== undefined }
+      : undefined,
+    async relocate() {
+      const moved = await followMovedMachine(session, located);
+      located = moved ?? located;
+      return moved?.client;
+    },
+  };
+  const follow = () => followFirstBoot(context, planned.client, watch);
+  const result = await followWithVolumeRestore(session, () => located, follow);
+  if (result.ok || !signal.aborted) report(machine.name, result.ok ? "in service" : "failed");
+  if (!result.ok) return result;
+  if (machine.mac !== undefined) await forgetMediaKey(context, { kind: "netboot", mac: machine.mac });
+  const recorded = await session.record.save([[machine.name, { wasInService: true }]]);
+  return recorded.ok ? result : recorded;
+}
+
+function summarizeFailures(
+  machines: readonly PlannedMachine[],
+  failures: ReadonlyMap<PlannedMachine, AppError>,
+  finished: ReadonlySet<PlannedMachine>,
+): Result<never, AppError> {
+  const waiting = machines.filter((one) => !failures.has(one) && !finished.has(one));
+  const details = [...failures].flatMap(([{ machine, client }, error]) =>
+    `${machine.name}: ${formatError(stripNodeNameFromError(client.label, error))}`.split("\n"),
+  );
+  if (finished.size > 0) details.push(`in service: ${formatMachineNames([...finished])}`);
+  if (waiting.length > 0) details.push(`not in service yet: ${formatMachineNames(waiting)}`);
+  return fail(
+    [...failures.values()][0]?.code ?? "operation",
+    `failed to set up ${formatMachineNames([...failures.keys()])}`,
+    {
+      details,
+      hint: "fix the cause, then run the same command again to continue",
+    },
+  );
+}

@@ -1,0 +1,122 @@
+/** Gets a kubeconfig from the cluster's controllers: a revocable one, or the emergency key from an older release. */
+import { type KubeconfigGrantsAnswer, MAX_KUBECONFIG_LIFETIME_SECONDS } from "../../../api/kubeconfigs.ts";
+import type { KubeconfigAnswer } from "../../../api/wire.ts";
+import { findDocumentHubAddress } from "../../../config/cluster/hub.ts";
+import { getMachineEndpoint } from "../../../config/cluster/model.ts";
+import type { Document } from "../../../config/document.ts";
+import { isInAnyRange } from "../../../config/ip.ts";
+import { getValueAtPath } from "../../../config/path.ts";
+import { type AppError, appError, fail } from "../../../lib/core/app-error.ts";
+import { type Result, ok } from "../../../lib/core/result.ts";
+import type { CctlContext } from "../../cli/context.ts";
+import type { NodeClient } from "../../client/client.ts";
+import { isUnknownRoute } from "../../client/too-old.ts";
+import { buildTunnelKubeconfig } from "../../nodes/tunnel.ts";
+import { type KubeconfigLogin, findKubeconfigLogin } from "./credentials.ts";
+import { type ClusterPlan, isController } from "../model.ts";
+import { type ApplySession, findCurrentClient } from "../session.ts";
+
+interface Controller {
+  readonly name: string;
+  readonly client: NodeClient;
+  /** Replaces the host that the controller names in a kubeconfig. */
+  readonly serverHost: string | undefined;
+}
+
+export interface KubeconfigSource {
+  readonly controllers: readonly Controller[];
+  /** Absent if the controllers run an older release. */
+  readonly listed?: KubeconfigGrantsAnswer;
+}
+
+export interface IssuedKubeconfig extends KubeconfigAnswer {
+  /** The cluster's CA in base64, as the kubeconfig has it. */
+  readonly authority: string;
+  readonly login: KubeconfigLogin;
+  readonly client: NodeClient;
+  /** Absent for the emergency key. */
+  readonly grant?: { readonly id: string };
+}
+
+const NO_CONTROLLER = appError("not-in-service", "no controller is in service");
+
+const noKubeconfigFailure = (cause: AppError): Result<never, AppError> =>
+  fail(cause.code, "all machines match the file, but no controller returned a working kubeconfig", { cause });
+
+/**
+ * Returns the host at which cctl reaches a controller whose Kubernetes address is on another network, often one that only
+ * the nodes are attached to. An endpoint takes precedence, and a forwarded port leads only to Corium's API.
+ */
+export function findManagementHost(
+  { node, cluster, k0s }: Document,
+  pin: { readonly address: string },
+): string | undefined {
+  const host = getMachineEndpoint(pin)?.host;
+  const isBound = getValueAtPath(k0s.patch, ["spec", "api", "onlyBindToAddress"]) === true;
+  if (host === undefined || node.addresses === undefined || cluster.endpoint !== undefined || isBound) return undefined;
+  return host === "localhost" || isInAnyRange([...node.addresses, "127.0.0.0/8", "::1"], host) ? undefined : host;
+}
+
+/** Falls back to the emergency key only if every controller that responds runs an older release. */
+export async function findKubeconfigSource(
+  session: ApplySession,
+  { cluster, machines }: ClusterPlan,
+): Promise<Result<KubeconfigSource, AppError>> {
+  const controllers = machines.filter(isController).map((one) => ({
+    name: one.machine.name,
+    client: findCurrentClient(session, one),
+    serverHost: cluster.hub
+      ? findDocumentHubAddress(one.document)
+      : findManagementHost(one.document, findCurrentClient(session, one).pin),
+  }));
+  const errors: AppError[] = [];
+  const older: Controller[] = [];
+  for (const [index, controller] of controllers.entries()) {
+    const listed = await controller.client.get("/v1/kubeconfigs");
+    if (listed.ok) return ok({ controllers: controllers.slice(index), listed: listed.value.json });
+    if (isUnknownRoute(listed.error)) older.push(controller);
+    else errors.push(listed.error);
+  }
+  const outage = errors.find((error) => error.code !== "unreachable");
+  if (older.length > 0 && outage === undefined) return ok({ controllers: older });
+  return noKubeconfigFailure(outage ?? errors.at(-1) ?? NO_CONTROLLER);
+}
+
+export async function issueKubeconfig(
+  { clock }: CctlContext,
+  { controllers, listed }: KubeconfigSource,
+): Promise<Result<IssuedKubeconfig, AppError>> {
+  let cause = NO_CONTROLLER;
+  for (const { name, client, serverHost } of controllers) {
+    const response =
+      listed === undefined
+        ? await client.get("/v1/kubeconfig")
+        : await client.post("/v1/kubeconfigs", { role: "admin", lifetimeSeconds: MAX_KUBECONFIG_LIFETIME_SECONDS });
+    if (!response.ok) {
+      if (!isUnknownRoute(response.error)) cause = response.error;
+      continue;
+    }
+    const { json } = response.value;
+    const answer = serverHost === undefined ? json : buildTunnelKubeconfig(json, serverHost);
+    const authority = /certificate-authority-data: *([\w+/=]+)/.exec(answer.kubeconfig)?.[1] ?? "";
+    const login = findKubeconfigLogin(answer.kubeconfig, authority, clock.nowMs());
+    if (login?.status === "usable") return ok({ ...answer, authority, login, client });
+    await discardKubeconfig({ ...answer, client });
+    const fix =
+      listed === undefined
+        ? `k0s renews the certificate when it starts: cctl restart ${client.name} k0scontroller`
+        : `compare it with the node's: cctl time ${client.name}`;
+    cause =
+      login === undefined
+        ? appError("kubeconfig", `the kubeconfig of ${name} has no credentials`)
+        : appError("kubeconfig", `the admin certificate of ${name} has expired`, {
+            hint: `check this computer's clock; ${fix}`,
+          });
+  }
+  return noKubeconfigFailure(cause);
+}
+
+/** Revokes a kubeconfig that was not saved. A failure leaves only a grant for which nobody has the key. */
+export async function discardKubeconfig({ client, grant }: Pick<IssuedKubeconfig, "client" | "grant">): Promise<void> {
+  if (grant !== undefined) await client.post("/v1/kubeconfigs/revoke", { ids: [grant.id] });
+}

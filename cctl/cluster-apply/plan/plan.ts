@@ -1,0 +1,201 @@
+/** Turns a snapshot of the cluster into the list of phases that makes it match its file. */
+import { changesClusterContent } from "../../../diff/cluster-content.ts";
+import { extractClusterWideBlocks } from "../../../config/with-blocks.ts";
+import { type NodeSnapshot, formatLabels, restartsController, runsControlPlane } from "../../engine/model.ts";
+import type { NodeChange, RollingChangePhase } from "../../engine/rolling-change.ts";
+import { backUpBeforeGrowth, lintGrowth, takesPartInGrowth, withGrowth } from "./grow.ts";
+import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
+import {
+  type ApplyPhase,
+  type ClusterPlan,
+  type ClusterSnapshot,
+  type Departure,
+  type PlannedMachine,
+  isController,
+  needsFirstBoot,
+} from "../model.ts";
+import { changesOnlyNode, updateKubernetesNodes } from "./labels.ts";
+import { hasMove, moveMachines, openFirewalls, rebootMovedMachines } from "./move.ts";
+import { type InterimDocuments, planInterimDocuments } from "./pulls.ts";
+import { toTunnelFields } from "./tunnel.ts";
+
+const DEFAULT_BATCH_SIZE = 10;
+/** By default the batches grow so that there are no more than this, which keeps a change within its time limit. */
+const MAX_DEFAULT_BATCHES = 20;
+
+export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
+  // A machine that joins again gets new keys, so everything else waits for the plan that follows its reset.
+  const isResetFirst = snapshot.machines.some(({ action }) => action === "replace");
+  const repairs = [
+    // etcd can spare no other controller while it still counts a dead one.
+    removeDeadMembers(snapshot),
+    rollBackInterruptedChanges(snapshot),
+  ];
+  // Everything else waits for the plan that finds the machines at their new addresses.
+  const moving = [openFirewalls(snapshot), moveMachines(snapshot)];
+  const leaving = [
+    rebootMovedMachines(snapshot),
+    drainLeavingMachines(snapshot),
+    resetLeavingMachines(snapshot),
+    removeResetMembers(snapshot),
+  ];
+  const staying = [
+    backUpBeforeGrowth(snapshot),
+    // Nodes in service change first, so that they know a new machine as a peer and agree with it on shared settings.
+    storeSecrets(snapshot),
+    ...changeMachinesInService(snapshot),
+    joinNewMachines(snapshot),
+    updateKubernetesNodes(snapshot),
+  ];
+  return {
+    ...snapshot,
+    problems: [...snapshot.problems, ...lintCluster(snapshot), ...lintGrowth(snapshot)],
+    phases: [...repairs, ...(hasMove(snapshot) ? moving : [...leaving, ...(isResetFirst ? [] : staying)])].filter(
+      ({ nodes }) => nodes.length > 0,
+    ),
+  };
+}
+
+const isEtcdMember = ({ member }: Departure): boolean => member?.isController === true;
+
+function removeDeadMembers({ departures }: ClusterSnapshot): ApplyPhase {
+  const nodes = departures.filter(({ isDown, member }) => isDown && member !== undefined);
+  const steps = [`remove ${formatLabels(nodes)} from the cluster, without a drain`];
+  return { kind: "remove-members", nodes, steps, repairsControlPlane: nodes.some(isEtcdMember) };
+}
+
+function rollBackInterruptedChanges({ machines, departures }: ClusterSnapshot): ApplyPhase {
+  const staying = machines.filter(({ move }) => move?.kind !== "unconfirmed");
+  const nodes = [...staying, ...departures].flatMap(({ label, client, status, pending }) =>
+    client && status && pending ? { label, client, status, pending } : [],
+  );
+  const steps = [`roll back your unconfirmed change on ${formatLabels(nodes)}`];
+  return { kind: "roll-back", nodes, steps, stops: nodes.filter(restartsControllerOnRollback) };
+}
+
+export const restartsControllerOnRollback = ({ pending }: NodeSnapshot): boolean =>
+  pending?.steps.some(({ id, state }) => id === "apply:restart:k0scontroller" && state === "done") === true;
+
+/** Returns true if the machine's pods can end, and have another node to go to. */
+export function canDrain({ members, departures }: ClusterSnapshot, { isDown, member }: Departure): boolean {
+  const leaving = new Set(departures.map(({ name }) => name));
+  const hasTarget =
+    members.ok && members.value.some(({ name, node }) => !leaving.has(name) && node?.ready && !node.cordon);
+  return !isDown && member?.node?.ready === true && hasTarget;
+}
+
+function drainLeavingMachines(snapshot: ClusterSnapshot): ApplyPhase {
+  const nodes = snapshot.departures.filter((one) => canDrain(snapshot, one));
+  return { kind: "drain", nodes, steps: [`drain ${formatOneAtATime(nodes)}`] };
+}
+
+/** Each controller checks for itself that etcd keeps its quorum without it. */
+function resetLeavingMachines({ departures }: ClusterSnapshot): ApplyPhase {
+  const nodes = departures.filter(({ reset }) => reset !== undefined);
+  return { kind: "reset", nodes, steps: [`reset ${formatOneAtATime(nodes)}`] };
+}
+
+function removeResetMembers({ departures }: ClusterSnapshot): ApplyPhase {
+  const nodes = departures.filter(({ isDown }) => !isDown);
+  return { kind: "remove-members", nodes, steps: [`remove ${formatLabels(nodes)} from the cluster`] };
+}
+
+function storeSecrets({ machines }: ClusterSnapshot): ApplyPhase {
+  const nodes = machines.filter(({ status, secrets }) => status.bootstrapped && Object.keys(secrets).length > 0);
+  return { kind: "store-secrets", nodes, steps: [`store the missing secrets on ${formatLabels(nodes)}`] };
+}
+
+function toNodeChanges(
+  { request }: ClusterSnapshot,
+  machines: readonly PlannedMachine[],
+  bodyOf: (one: PlannedMachine) => NodeChange["body"],
+): readonly NodeChange[] {
+  return machines.flatMap((one) => {
+    const { label, client, status, answer: plan } = one;
+    const body = { ...bodyOf(one), ...(request.acknowledgesPatch && { acknowledge: true }) };
+    const spansTwoPhases = changesSharedSettings(one);
+    return plan === undefined ? [] : { label, client, status, body, plan, spansTwoPhases, etag: plan.etag ?? "*" };
+  });
+}
+
+function changeMachinesInService(snapshot: ClusterSnapshot): readonly ApplyPhase[] {
+  const interim = planInterimDocuments(snapshot);
+  return interim === undefined
+    ? [changeSharedSettings(snapshot), withGrowth(snapshot, changeDocuments(snapshot))]
+    : [changeDocuments(snapshot, interim), changeSharedSettings(snapshot)];
+}
+
+function changeSharedSettings(snapshot: ClusterSnapshot): ApplyPhase {
+  const controllers = listStayingControllers(snapshot);
+  const nodes = toNodeChanges(snapshot, controllers.filter(changesSharedSettings), ({ text, label }) => {
+    const blocks = extractClusterWideBlocks(text);
+    if (!blocks.ok) throw new Error(`the rendered document of ${label} is invalid: ${blocks.error.message}`);
+    return { blocks: blocks.value, ...(controllers.length > 1 && { coordinated: true }) };
+  });
+  return {
+    kind: "shared-change",
+    subject: "add-ons, manifests and k0s settings",
+    nodes,
+    steps: [`change add-ons, manifests and k0s settings on ${formatLabels(nodes)} together`],
+    stops: nodes.filter(restartsController),
+  };
+}
+
+function changeDocuments(snapshot: ClusterSnapshot, interim?: InterimDocuments): RollingChangePhase {
+  const { machines, request } = snapshot;
+  const hasOwnChange = (one: PlannedMachine): boolean =>
+    !changesSharedSettings(one) || one.answer?.fields.some((field) => !changesClusterContent([field])) === true;
+  const isGrowing = takesPartInGrowth(snapshot);
+  const changed = machines.filter(
+    (one) => (one.action === "change" && hasOwnChange(one) && !changesOnlyNode(one)) || isGrowing(one),
+  );
+  const all = toNodeChanges(snapshot, changed, (one) => ({
+    document: interim?.get(one) ?? one.text,
+    ...toTunnelFields(one, request),
+  }));
+  const holdsVip = ({ status }: NodeChange): number => Number(status.ha?.holder === true);
+  const controllers = all.filter(runsControlPlane).toSorted((a, b) => holdsVip(a) - holdsVip(b));
+  const workers = all.filter((one) => !runsControlPlane(one));
+  const batchSize = request.parallel ?? chooseBatchSize(workers.length);
+  const steps =
+    workers.length > 1 && batchSize > 1
+      ? [
+          ...(controllers.length === 0 ? [] : [`change ${formatOneAtATime(controllers)}`]),
+          `change ${formatLabels(workers)}, ${workers.length > batchSize ? `${batchSize} at a time` : "together"}`,
+        ]
+      : [`change ${formatOneAtATime([...controllers, ...workers])}`];
+  return {
+    kind: "rolling-change",
+    subject: "configuration",
+    nodes: [...controllers, ...workers],
+    steps,
+    stops: controllers.filter(restartsController),
+    last: "vip-holder",
+    batchSize,
+    confirmWithin: request.confirmWithin,
+  };
+}
+
+const chooseBatchSize = (workerCount: number): number =>
+  Math.max(DEFAULT_BATCH_SIZE, Math.ceil(workerCount / MAX_DEFAULT_BATCHES));
+
+function joinNewMachines({ machines, founder }: ClusterSnapshot): ApplyPhase {
+  const nodes = machines.filter(needsFirstBoot);
+  const joining = nodes.filter(({ machine }) => machine.name !== founder);
+  const [controllers, workers] = [joining.filter(isController), joining.filter((one) => !isController(one))];
+  const restoring = nodes.filter(({ volumeRestore }) =>
+    volumeRestore?.plan.items.some(({ action }) => action === "restore"),
+  );
+  const steps = [
+    ...(restoring.length === 0 ? [] : [`restore the volume data of ${formatLabels(restoring)}`]),
+    ...(founder === undefined ? [] : [`create the cluster on ${founder}`]),
+    ...(controllers.length === 0 ? [] : [`join the controllers, one at a time: ${formatLabels(controllers)}`]),
+    ...(workers.length === 0 ? [] : [`join the workers: ${formatLabels(workers)}`]),
+  ];
+  // A controller that has its document may already count as a member, and comes up only if its join goes on.
+  const addsController = controllers.length > 0 && controllers.every(({ current }) => current === undefined);
+  return { kind: "join", nodes, steps, addsController };
+}
+
+const formatOneAtATime = (nodes: Parameters<typeof formatLabels>[0]): string =>
+  `${formatLabels(nodes)}${nodes.length === 1 ? "" : ", one at a time"}`;

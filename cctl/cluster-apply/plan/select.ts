@@ -1,0 +1,154 @@
+/** Decides which machine creates the cluster, and which members a new machine would stand in for. */
+import { isControllerMachine } from "../../../config/cluster/model.ts";
+import type { Finding } from "../../../lib/core/finding.ts";
+import type { ClusterMember } from "../../engine/model.ts";
+import type { FoundingMachine, StoredClusterRecord } from "../../store/cluster-record.ts";
+import {
+  type ClusterSnapshot,
+  type InspectedMachine,
+  formatMachineNames,
+  isController,
+  listSkippedMachines,
+  planProblem,
+} from "../model.ts";
+
+/** True if the machine's installation or first boot is under way. */
+export const isBeingSetUp = ({ status, current }: InspectedMachine): boolean =>
+  !status.bootstrapped &&
+  current !== undefined &&
+  (status.operation !== undefined || status.setup?.state === "running" || status.setup?.state === "done");
+
+/** A machine that is being set up takes another document only while it waits, perhaps for a mistyped name. */
+export const keepsItsDocument = (one: InspectedMachine & { readonly text: string }): boolean =>
+  isBeingSetUp(one) && (one.status.setup?.state !== "waiting" || one.current?.text === one.text);
+
+const hasFoundingDocument = (one: InspectedMachine): boolean =>
+  isController(one) && one.current !== undefined && one.current.document.join === undefined;
+
+/**
+ * Chooses the machine that creates the cluster, or none if the cluster exists. A machine that already has such a
+ * document stays the founder, even if it failed, because it may have created the datastore.
+ */
+export function chooseFounder(machines: readonly InspectedMachine[]): {
+  readonly founder: string | undefined;
+  readonly problems: readonly Finding[];
+} {
+  const controllers = machines.filter(isController);
+  const founding = controllers.filter((one) => !one.status.bootstrapped && hasFoundingDocument(one));
+  const exists = machines.some(({ status }) => status.bootstrapped && status.role !== "worker");
+  // A machine that is being set up keeps its document, so it can only join.
+  const free = controllers.find((one) => !one.status.bootstrapped && !one.machine.hasOwnJoin && !isBeingSetUp(one));
+  const founder = exists ? undefined : (founding.find(isBeingSetUp) ?? founding[0] ?? free);
+  const rivals = founding.filter((one) => one !== founder && isBeingSetUp(one));
+  const members = machines.filter(({ status }) => status.bootstrapped);
+  const problems: Finding[] = [];
+  if (rivals.length > 0) {
+    const message = `a second cluster is being created on ${formatMachineNames(rivals)}, whose document has no join`;
+    problems.push(planProblem("second-cluster", message, "wait until it has finished, then run `cctl reset` on it"));
+  }
+  if (!exists && founder === undefined) {
+    const message =
+      "no controller in the file is in service or can create the cluster, because each has a document with join";
+    problems.push(planProblem("no-founder", message, "list the controller that creates or created the cluster"));
+  }
+  if (!exists && members.length > 0) {
+    const message = `no controller in the file is in service, but these workers already belong to a cluster: ${formatMachineNames(members)}`;
+    const hint =
+      "list a running controller, restore one with `cctl restore`, or reset the workers to start a new cluster";
+    problems.push(planProblem("no-controller", message, hint));
+  }
+  return { founder: founder?.machine.name, problems };
+}
+
+/**
+ * Refuses the flags that speak of an existing cluster if no controller of it responds. Without this check, a blank
+ * controller in the file would create a new, empty cluster.
+ */
+export function checkClusterIsReachable(
+  machines: readonly InspectedMachine[],
+  snapshot: Pick<ClusterSnapshot, "cluster" | "request">,
+): readonly Finding[] {
+  if (machines.some(({ status }) => status.bootstrapped && status.role !== "worker")) return [];
+  const { remove, replace } = snapshot.request;
+  const leaving = [...remove, ...replace].join(", ");
+  const skipped = listSkippedMachines(snapshot).filter(isControllerMachine);
+  // A skipped controller may only be off, and then nothing has to be restored.
+  if (leaving !== "" && skipped.length === 0) {
+    const message = `cannot remove or replace ${leaving}: no controller in the file is in service`;
+    const hint =
+      "list a controller that stays, or leave out the flag to create a new cluster; the last one needs a restore onto its successor: cctl restore ADDR BACKUP";
+    return [planProblem("last-controller", message, hint)];
+  }
+  if (skipped.length === 0) return [];
+  const message = `cannot skip ${skipped.map(({ name }) => name).join(", ")}: no other controller in the file is in service`;
+  const hint =
+    "start a controller and leave out --skip; to create a cluster without a machine, take it out of the file";
+  return [planProblem("controller-skipped", message, hint)];
+}
+
+/**
+ * Returns the reasons for not creating a cluster while the machine that was told to create it is missing from the file.
+ * A wiped machine has a new fingerprint, so its address or MAC address identifies it too. Its name does not.
+ */
+export function checkFoundingMachineListed(
+  machines: readonly InspectedMachine[],
+  founding: FoundingMachine | undefined,
+  recordPath: string,
+): readonly Finding[] {
+  if (founding === undefined) return [];
+  const isListed = machines.some(
+    ({ machine, pin }) =>
+      pin.fingerprint === founding.fingerprint ||
+      (["address", "mac"] as const).some((key) => founding[key] !== undefined && founding[key] === machine[key]),
+  );
+  if (isListed) return [];
+  const message = `refusing to create a second cluster: an earlier run told ${founding.name} (${founding.address ?? founding.mac}) to create this cluster, and that machine is not in the file`;
+  const details = [
+    "hint: list it again, or list another controller that is in service",
+    "hint: if this is another cluster, choose another name for it in cluster.name",
+  ];
+  const hint = `if you have wiped that cluster and want to start again, delete ${recordPath}`;
+  return [{ ...planProblem("second-cluster", message, hint), details }];
+}
+
+/**
+ * Returns the records that may describe the same cluster although they share no machine with the file. Two clusters of
+ * one name are separate for certain only if they do not share an endpoint.
+ */
+export const filterRecordsOfEndpoint = (
+  records: readonly StoredClusterRecord[],
+  endpoint: string | undefined,
+): readonly StoredClusterRecord[] =>
+  records.filter(({ record }) => record.endpoint === undefined || record.endpoint === endpoint);
+
+export const findMemberOfName = (
+  { machine }: Pick<InspectedMachine, "machine">,
+  members: readonly ClusterMember[],
+): ClusterMember | undefined => members.find(({ name }) => name === machine.name.toLowerCase());
+
+/** A failed first boot has no reason code, so its text is frozen (docs/compatibility.md). */
+const wasRefusedItsName = ({ status }: InspectedMachine): boolean =>
+  status.setup?.error?.some((line) => line.includes("already exists in the cluster")) === true;
+
+/**
+ * Returns the member that has the name of this new machine, if it must leave before the machine can join. Like the
+ * first boot, this lets a machine that was reset or reinstalled take its own Node back.
+ */
+export function findOtherMachineOfName(
+  one: InspectedMachine,
+  members: readonly ClusterMember[],
+): ClusterMember | undefined {
+  const { status, current } = one;
+  const member = status.bootstrapped ? undefined : findMemberOfName(one, members);
+  // A machine that has its document may have added this etcd member itself.
+  if (member === undefined || (member.isController && current === undefined)) return member;
+  if (wasRefusedItsName(one)) return member;
+  const { machineID = status.machineID, systemUUID, ready } = member.node ?? {};
+  // An older controller does not report which machine holds a Node, so only the address can suggest a reinstallation.
+  if (current === undefined && members.every(({ node }) => node?.machineID === undefined))
+    return one.isAtRecordedHost === true && ready === false ? undefined : member;
+  // An older release reports no UUID, so only its first boot can tell.
+  const isTooOld = status.macAddresses === undefined;
+  const mayBeReinstalled = isTooOld || (systemUUID !== undefined && systemUUID === status.systemUUID);
+  return machineID === status.machineID || (mayBeReinstalled && ready === false) ? undefined : member;
+}
