@@ -16,6 +16,7 @@ import {
   isHealthyAndInSync,
   formatNodeStatus,
 } from "../output/status.ts";
+import { formatClusterStatus } from "../output/cluster-status.ts";
 import { warnIfRecoveryKeyNotStored } from "./encryption/check-stored-key.ts";
 import { showHardwareReport } from "./hardware.ts";
 
@@ -69,9 +70,7 @@ async function showOnce(
   selected: SelectedNodes,
   args: ParsedArguments,
 ): Promise<Result<number, AppError>> {
-  const results = await querySelectedNodes(context, selected, {
-    onSighting: (nodeResult, at, count) => printNodeStatus(context, nodeResult, at, count),
-  });
+  const results = await querySelectedNodes(context, selected, { onSighting: createStatusPrinter(context, selected) });
   if (!results.ok) return results;
   if (context.io.signal.aborted) return fail("interrupted", "interrupted");
   if (results.value.length === 0) return err(NO_KNOWN_NODES_ERROR);
@@ -94,8 +93,8 @@ async function watch(context: CctlContext, selected: SelectedNodes): Promise<Res
     if (results.value.length === 0) return err(NO_KNOWN_NODES_ERROR);
     if (io.isTerminal) io.out("\u001b[H\u001b[2J");
     else if (round > 0 && (context.output === "text" || results.value[0]?.status.ok === true)) printSeparator(context);
-    for (const [at, nodeResult] of results.value.entries())
-      printNodeStatus(context, nodeResult, at, results.value.length);
+    const print = createStatusPrinter(context, selected);
+    for (const [at, nodeResult] of results.value.entries()) print(nodeResult, at, results.value.length);
     showDifferences(context, results.value);
     // On a terminal, each round clears the previous warnings.
     if (round === 0 || io.isTerminal)
@@ -108,6 +107,21 @@ async function watch(context: CctlContext, selected: SelectedNodes): Promise<Res
     await clock.sleep(watchIntervalMs, io.signal);
   }
   return ok(cctlExitCodes.done);
+}
+
+/** A cluster file's text waits for the last machine, because any of them may be the holder of the virtual IP. */
+function createStatusPrinter(
+  context: CctlContext,
+  { pins }: SelectedNodes,
+): Required<StatusQueryOptions>["onSighting"] {
+  const { io, output, paint } = context;
+  const results: NodeStatusResult[] = [];
+  return (nodeResult, at, count) => {
+    results.push(nodeResult);
+    if (pins === undefined || output !== "text" || (count === 1 && !nodeResult.status.ok))
+      printNodeStatus(context, nodeResult, at, count);
+    else if (results.length === count && !io.signal.aborted) io.out(formatClusterStatus(results, paint));
+  };
 }
 
 /**

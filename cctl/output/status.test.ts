@@ -1,5 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { NodeAnswer } from "../../api/wire.ts";
+import { ok } from "../../lib/core/result.ts";
+import { formatClusterStatus } from "./cluster-status.ts";
 import { ansiColorizer, plainColorizer } from "./printable.ts";
 import { isHealthyAndInSync, describeControllerMismatches, formatNodeStatus } from "./status.ts";
 
@@ -271,4 +273,41 @@ test("shows what the installer waits for, with the details escaped", () => {
   const wait = { state: "waiting", message: "waiting for a disk", details: ["/dev/sda\u001b[2J"] } as const;
   const text = formatNodeStatus({ ...node, setup: { ...wait, isLive: true, macAddresses: [] } }, plainColorizer);
   expect(text).toContain("installer    waiting for a disk\n             /dev/sda\\x1b[2J\n");
+});
+
+test("shows an operation's ID once", () => {
+  const format = (message: string): string =>
+    formatNodeStatus({ ...node, operation: { id: "kw2pfe24", kind: "apply", message } }, plainColorizer);
+  expect(format("cctl confirm c1 kw2pfe24")).toContain("apply, cctl confirm c1 kw2pfe24\n");
+  expect(format("restarting k0s")).toContain("apply, restarting k0s, kw2pfe24\n");
+});
+
+describe("the status of a cluster file's machines", () => {
+  const format = (...changes: readonly Partial<NodeAnswer>[]): string =>
+    formatClusterStatus(
+      changes.map((change, at) => ({
+        name: `c${at + 1}`,
+        status: ok({ node: { ...node, hostname: `c${at + 1}`, ...change } }),
+      })),
+      plainColorizer,
+    );
+  const holder = { ha: { vip: "192.0.2.9", holder: true }, macAddresses: ["52:54:00:00:00:02"] };
+
+  test("has one line for each healthy node", () => {
+    expect(format({}, holder)).toBe(`node         c1, single, cluster shop, in-service, healthy, release 0.1.0
+node         c2, single, cluster shop, in-service, healthy, release 0.1.0, holds the virtual IP 192.0.2.9
+`);
+  });
+
+  test("keeps a healthy node's warnings", () => {
+    const certificates = [{ name: "operator CA", notAfter: "2027-02-01", daysLeft: 9, renewal: "rotate it" }];
+    expect(format({ certificates })).toMatch(/^node .*\ncertificate +operator CA expiring in 9 days.*\n$/);
+  });
+
+  test("is complete for any other node, and names the holders of the virtual IP that it knows", () => {
+    const ha = { vip: "192.0.2.9", holder: false, others: [...holder.macAddresses, "52:54:00:00:00:99"] };
+    const text = format({ ha, config: { state: "drifted", reasons: [] } }, holder);
+    expect(text).toContain("config       drifted\n");
+    expect(text).toContain("held by c2 and 52:54:00:00:00:99\n\nnode         c2");
+  });
 });

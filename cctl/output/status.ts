@@ -24,12 +24,12 @@ import { describeEtcdQuorum } from "../../api/messages/etcd-health.ts";
 import { describeHealth } from "../../api/messages/health.ts";
 import { formatKernelArgsLines, formatReleaseLines } from "../../api/messages/upgrade-lines.ts";
 
-const formatRows = (rows: readonly LabeledRow[]): string => formatColumns(rows, { width: 13 });
+export const formatStatusRows = (rows: readonly LabeledRow[]): string => formatColumns(rows, { width: 13 });
 
 /** Formats the placeholder shown for a node that gave no status, when several nodes are listed. */
 export function formatStatusUnavailable(localName: string, error: AppError, paint: Colorizer): string {
   const [reason = "", ...more] = escapeControlChars(formatError(error), "line-feeds").split("\n");
-  return formatRows([
+  return formatStatusRows([
     ["node", paint(escapeControlChars(localName), "bold")],
     ["health", paint(`unknown: ${reason}`, "red")],
     ...more.map((line): LabeledRow => ["", line.trim()]),
@@ -45,7 +45,8 @@ export const formatNodeStatus = (
   paint: Colorizer,
   localName?: string,
   isAmongSeveral?: boolean,
-): string => formatRows(buildStatusRows(escapeControlCharsDeep(node) as NodeAnswer, paint, localName, isAmongSeveral));
+): string =>
+  formatStatusRows(buildStatusRows(escapeControlCharsDeep(node) as NodeAnswer, paint, localName, isAmongSeveral));
 
 /** Builds the label and text rows of a node's status. A row with an empty label continues the previous one. */
 export function buildStatusRows(
@@ -151,7 +152,7 @@ export function buildStatusRows(
       "operation",
       escapeControlChars(operation.kind),
       activity === undefined ? undefined : escapeControlChars(activity),
-      escapeControlChars(operation.id),
+      activity?.includes(operation.id) !== true && escapeControlChars(operation.id),
     );
   }
   for (const array of node.storage.arrays) {

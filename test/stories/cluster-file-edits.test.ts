@@ -111,7 +111,7 @@ describe("cctl status -f", () => {
     await create();
     const stale = site.operator.text(NODE_LIST)?.replace(site.node("w1").address, "127.0.0.99:1") ?? "";
     site.operator.put(NODE_LIST, stale);
-    expect(await succeed("status -f cluster.yaml")).toMatch(/^node +w1/m);
+    expect(await succeed("status -f cluster.yaml")).toMatch(/^node +c1, .*, healthy, .*\nnode +w1, .*, healthy, /m);
     expect(site.operator.text(NODE_LIST)).toBe(stale);
   });
 

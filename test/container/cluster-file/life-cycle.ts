@@ -50,7 +50,8 @@ export async function expectSecondRunChangesNothing(site: Site): Promise<void> {
 
 export async function expectStatusListsFile({ lab }: Site): Promise<void> {
   const output = await eventually("every node to be healthy", () => lab.operator.must(["status", "-f", CLUSTER_FILE]));
-  for (const { name } of SITE_MACHINES) expect(output).toMatch(new RegExp(`^node +${name}, .*in-service$`, "m"));
+  for (const { name } of SITE_MACHINES)
+    expect(output).toMatch(new RegExp(`^node +${name}, .*in-service(?:, healthy, .*)?$`, "m"));
   // Controllers and workers read the cluster's CA from different files.
   const ids = output.match(/\(ID [0-9a-f]{8}\)/g) ?? [];
   expect([ids.length, new Set(ids).size]).toEqual([SITE_MACHINES.length, 1]);
