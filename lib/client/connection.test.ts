@@ -291,3 +291,18 @@ describe("the limit for the TCP handshake", () => {
     expect(opened).toMatchObject({ error: { code: "interrupted" } });
   });
 });
+
+testNeeding(["network namespaces"], "TCP keepalive ends a request whose node has vanished", async () => {
+  // The server takes the link down once it has the request, so neither side can close the connection.
+  const script = `const { openNodeConnection } = await import(${JSON.stringify(join(import.meta.dir, "connection.ts"))});
+    const ip = (...args) => Bun.spawnSync(["ip", ...args]);
+    ip("link", "set", "lo", "up");
+    const vanish = (socket) => socket.on("data", () => socket.write("H", () => setTimeout(ip, 500, "link", "set", "lo", "down")));
+    require("node:tls").createServer(${JSON.stringify({ key: node.privateKey, cert: node.certificate })}, vanish).listen(7443);
+    const opened = await openNodeConnection({ address: { host: "127.0.0.1", port: 7443 }, timeoutMs: 60_000 });
+    console.log(JSON.stringify(await opened.value.call({ method: "POST", path: "/", idleTimeoutMs: 3_600_000 })));
+    process.exit();`;
+  const { error } = JSON.parse(await runProgramOrThrow(["unshare", "--net", process.execPath, "-e", script]));
+  expect(error.code).toBe("unreachable");
+  expect(error.message).not.toContain("has not responded for 2 min");
+});

@@ -1,0 +1,49 @@
+import { expect, test } from "bun:test";
+import { waitUntilNodeIsGone, PROBE_TIMEOUT_MS } from "./liveness.ts";
+
+/** Watches a request that ends after an hour of simulated time. */
+async function watch(acceptsConnections: (atMs: number) => boolean, receivedBytes = (_atMs: number) => 0) {
+  const ended = new AbortController();
+  const seen = { nowMs: 0, probes: 0, silentAtMs: [] as number[] };
+  const sleep = async (ms: number) => void ((seen.nowMs += ms) >= 3_600_000 && ended.abort());
+  const isGone = await waitUntilNodeIsGone({
+    clock: { sleep, monotonicMs: () => seen.nowMs },
+    signal: ended.signal,
+    countReceivedBytes: () => receivedBytes(seen.nowMs),
+    onSilence: () => seen.silentAtMs.push(seen.nowMs),
+    async probe() {
+      seen.probes += 1;
+      if (acceptsConnections(seen.nowMs)) return true;
+      await sleep(PROBE_TIMEOUT_MS);
+      return false;
+    },
+  });
+  return { isGone, ...seen };
+}
+
+test("waits for a node that sends nothing but accepts connections", async () => {
+  expect(await watch(() => true)).toMatchObject({ isGone: false, silentAtMs: [] });
+});
+
+test("does not probe a node that sends data", async () => {
+  expect(
+    await watch(
+      () => false,
+      (atMs) => atMs,
+    ),
+  ).toMatchObject({ isGone: false, probes: 0 });
+});
+
+test("reports a node within 30 s of its last byte, and gives up about two minutes later", async () => {
+  const { isGone, nowMs, silentAtMs } = await watch(
+    () => false,
+    (atMs) => Math.min(atMs, 1),
+  );
+  expect([isGone, silentAtMs[0], nowMs]).toEqual([true, 29_000, 139_000]);
+});
+
+test("keeps the request of a node that is overloaded for a minute at a time", async () => {
+  const { isGone, silentAtMs } = await watch((atMs) => atMs % 120_000 > 60_000);
+  expect(isGone).toBe(false);
+  expect(silentAtMs).not.toBeEmpty();
+});

@@ -1,0 +1,37 @@
+/**
+ * Tells a node that works on a long request from one that has gone. TCP keepalive alone misses a hung daemon, a node
+ * behind a port forward, and a power loss while request data is unacknowledged.
+ */
+import type { Clock } from "../core/ports.ts";
+
+/** Silence is noticed after at most two intervals and one timeout, which must stay below 30 s. */
+const PROBE_INTERVAL_MS = 7_000;
+export const PROBE_TIMEOUT_MS = 15_000;
+/** One failed probe does not end a request, because an overloaded node can miss it and still respond. */
+export const SILENCE_LIMIT_MS = 120_000;
+
+export interface LivenessWatch {
+  readonly clock: Pick<Clock, "sleep" | "monotonicMs">;
+  /** Is aborted when the request has ended. */
+  readonly signal: AbortSignal;
+  readonly countReceivedBytes: () => number;
+  /** Returns true if the node accepts a new connection. */
+  readonly probe: () => Promise<boolean>;
+  readonly onSilence: (() => void) | undefined;
+}
+
+/** Probes a node while a request receives nothing. Returns true once the node counts as gone, or false if aborted. */
+export async function waitUntilNodeIsGone(watch: LivenessWatch): Promise<boolean> {
+  const { clock, signal, countReceivedBytes, probe, onSilence } = watch;
+  let lastContactMs = clock.monotonicMs();
+  while (clock.monotonicMs() - lastContactMs < SILENCE_LIMIT_MS) {
+    const before = countReceivedBytes();
+    const hasReceived = (): boolean => countReceivedBytes() > before;
+    await clock.sleep(PROBE_INTERVAL_MS, signal);
+    const isAlive = signal.aborted || hasReceived() || (await probe()) || hasReceived();
+    if (signal.aborted) return false;
+    if (isAlive) lastContactMs = clock.monotonicMs();
+    else onSilence?.();
+  }
+  return true;
+}
