@@ -19,6 +19,7 @@ export const cctl: CliCommandHandler = async (argv, io) => {
     files: createRealFiles({ takesPipes: true }),
     largeFiles: realLargeFiles,
     clock: realClock,
+    heartbeatClock: realClock,
     random: realRandom,
     probeApiServer: async (request) => (await import("../lib/client/probe-api-server.ts")).probeApiServer(request),
   });

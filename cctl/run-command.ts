@@ -10,7 +10,8 @@ import { formatShellCompletions, findDirFlagValue } from "./cli/completion.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes, exitStatusForError } from "./cli/context.ts";
 import { offlineCommandUsages } from "./commands/offline.ts";
 import { ansiColorizer, plainColorizer, escapeControlChars } from "./output/printable.ts";
-import { printRefusalUnlessText } from "./shell/print-response.ts";
+import { startHeartbeat } from "./shell/heartbeat.ts";
+import { runAndPrintFailure } from "./shell/print-failure.ts";
 import { statusCommand } from "./commands/status.ts";
 import { createUnavailableCctlStore, openCctlStore } from "./store/store.ts";
 
@@ -25,6 +26,8 @@ export interface CctlHostEnvironment {
   readonly files: Files;
   readonly largeFiles: RandomAccessFileIo;
   readonly clock: Clock;
+  /** The clock of the heartbeat. Absent if `clock` is a fake that a sleeping background task would advance. */
+  readonly heartbeatClock?: Clock;
   readonly random: RandomSource;
   readonly probeApiServer: ApiServerProbe;
 }
@@ -61,23 +64,25 @@ export async function runCctlCommand(
   if (dir === undefined && command.isStoreOptional !== true) return reportError(io, NO_STORE_DIRECTORY_ERROR);
   const hasColour = io.isTerminal && (io.env["NO_COLOR"] ?? "") === "";
   const notified = new Set<string>();
+  const heartbeat = command.isOpenEnded
+    ? undefined
+    : machine.heartbeatClock && startHeartbeat(io, machine.openConnection, machine.heartbeatClock);
   const context: CctlContext = {
     io,
     ...machine,
+    ...heartbeat,
     largeFiles: withAbort(machine.largeFiles, io.signal),
     store: dir === undefined ? createUnavailableCctlStore(NO_STORE_DIRECTORY_ERROR) : openCctlStore(machine.files, dir),
     output,
     hasYesFlag: flags.has("yes"),
     paint: hasColour ? ansiColorizer : plainColorizer,
     notify(message) {
-      if (!notified.has(message)) io.err(`cctl: ${message}\n`);
+      if (!notified.has(message)) context.io.err(`cctl: ${message}\n`);
       notified.add(message);
     },
   };
-  const result = await command.run(context, given);
-  if (result.ok) return result.value;
-  printRefusalUnlessText(context, result.error);
-  return reportError(io, result.error);
+  const result = await runAndPrintFailure(context, command, given).finally(heartbeat?.stop);
+  return result.ok ? result.value : reportError(context.io, result.error);
 }
 
 /**

@@ -29,7 +29,11 @@ export interface CctlContext {
   readonly paint: Colorizer;
   /** Reports something that does not affect the result, such as a certificate that expires soon. Repeats are dropped. */
   readonly notify: (message: string) => void;
+  /** The waits that are under way. The heartbeat prints them when the command is silent (cctl/shell/heartbeat.ts). */
+  readonly waits?: Set<DescribeWait>;
 }
+
+export type DescribeWait = () => Promise<string | undefined>;
 
 /** The part of the context that the API client gets. It has no output streams, so the client cannot print. */
 export interface ClientContext extends Pick<
@@ -75,6 +79,8 @@ export type DocumentData = Readonly<Record<string, unknown>>;
 export interface CctlCommand extends CommandUsage {
   /** The command also runs without a store directory. It then fails only if it reads or writes the store. */
   readonly isStoreOptional?: true;
+  /** The command may be silent for as long as it likes, as when it follows a log. It gets no heartbeat. */
+  readonly isOpenEnded?: true;
   /**
    * The command changes the documents of the nodes that it is given, so it ends with the edits that their cluster file
    * needs. A command that only prepares such a change has a function that returns the document which must follow.

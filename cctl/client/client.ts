@@ -15,6 +15,7 @@ import type { ErrorBody } from "../../api/wire.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { formatTooLarge } from "../../lib/core/size.ts";
 import { type NodeConnectOptions, type NodeHttpRequest, lockedNodeError } from "../../lib/client/connection.ts";
+import { SILENCE_LIMIT_MS } from "../../lib/client/liveness.ts";
 import { streamHttpResponseBody } from "../../lib/client/stream-response.ts";
 import type { ClientContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -122,6 +123,10 @@ export async function createNodeClient(
       timeoutMs: connectTimeoutMs,
       tcpTimeoutMs,
       signal,
+      onSilence: () =>
+        context.notify(
+          `${escapeControlChars(label)} is not responding; waiting up to ${SILENCE_LIMIT_MS / 60_000} min for it`,
+        ),
     });
     if (!opened.ok)
       return err(opened.error.code === "locked" ? lockedNodeError(label, name) : withAddressChangeHint(opened.error));
@@ -188,9 +193,12 @@ export function withAddressChangeHint(
   return { ...error, hint: error.hint === undefined ? moved : `${error.hint}\n  ${moved}` };
 }
 
-/** Explains that Ctrl-C does not cancel a write request that was already sent. */
+/** Explains that neither Ctrl-C nor a lost connection cancels a write request that was already sent. */
 function explainInterruptedWrite(error: AppError, { method, path }: NodeHttpRequest, name: string): AppError {
-  if (error.code !== "interrupted" || method === "GET" || path.includes("dryRun=true")) return error;
+  if (method === "GET" || path.includes("dryRun=true")) return error;
+  if (error.code === "unreachable")
+    return { ...error, details: [`the node may have received the request; check with \`cctl status ${name}\``] };
+  if (error.code !== "interrupted") return error;
   return appError("interrupted", `stopped waiting; if ${name} received the request, it will still execute it`, {
     hint: `cctl status ${name}`,
   });

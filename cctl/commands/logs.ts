@@ -30,6 +30,7 @@ export const logCommands: readonly CctlCommand[] = [
     words: ["events"],
     operands: "ADDR",
     summary: "Show a node's events",
+    isOpenEnded: true,
     example: "cctl events node1 --since 2h",
     flags: [followFlag, sinceFlag],
     run: (context, args) => streamLines<EventsLine>(context, args, { path: "/v1/events", query: {} }, formatEventLine),
@@ -38,6 +39,7 @@ export const logCommands: readonly CctlCommand[] = [
     words: ["audit"],
     operands: "ADDR",
     summary: "Show a node's audit log",
+    isOpenEnded: true,
     example: "cctl audit node1 --since 1d",
     flags: [followFlag, sinceFlag],
     run: (context, args) => streamLines<AuditLine>(context, args, { path: "/v1/audit", query: {} }, formatAuditLine),
@@ -46,6 +48,7 @@ export const logCommands: readonly CctlCommand[] = [
     words: ["logs"],
     operands: "ADDR [UNIT]",
     summary: "Show the journal of a node's services, any unit, the kernel or a boot",
+    isOpenEnded: true,
     example: "cctl logs node1 --level error --since 15m",
     flags: [
       { name: "unit", short: "u", value: "UNIT", help: "Show only this unit (one from `cctl services`, or any other)" },

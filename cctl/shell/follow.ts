@@ -1,12 +1,14 @@
 /** Follows an operation until it finishes, across API restarts and node reboots. */
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import { type Operation, isOperationFinished } from "../../api/records.ts";
 import type { ApplyAnswer, ResumeAnswer } from "../../api/wire.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
-import type { CctlContext } from "../cli/context.ts";
+import type { CctlContext, DescribeWait } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { reconnectTimeoutMs, reconnectIntervalMs, streamIdleTimeoutMs } from "../client/read-stream.ts";
+import { CLEAR_LINE } from "./heartbeat.ts";
+import { type LostContact, lostContactError, reportLostContact } from "./lost-contact.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { choosePauseMs, pollUntil } from "../../lib/wait/poll.ts";
 
@@ -39,12 +41,13 @@ export async function followOperationUntilGone<Gone = never>(
     /** The hint that tells an interrupted user how to resume following. */
     readonly hint?: string;
     readonly gone?: (last: Operation | undefined, streamed: Result<unknown, AppError>) => Gone | undefined;
-    /** Is called whenever the node fails to respond. The progress line says so only on a terminal. */
+    /** Is called whenever the node fails to respond. */
     readonly onSilence?: (() => void) | undefined;
   },
 ): Promise<Result<Operation | Gone, AppError>> {
-  const show = createProgressLine(context);
+  const show = createProgressLine(context, client.name);
   let last: Operation | undefined;
+  let sinceMs = context.clock.monotonicMs();
   let lostAtMs: number | undefined;
   const path = `/v1/operations/${encodeURIComponent(id)}?follow=true&heartbeat=true` as const;
   for (;;) {
@@ -53,7 +56,7 @@ export async function followOperationUntilGone<Gone = never>(
       const operation = parseOperation(line);
       if (operation === undefined) hasHeartbeats = true;
       else [last, hasLines] = [operation, true];
-      lostAtMs = undefined;
+      [lostAtMs, sinceMs] = [undefined, context.clock.monotonicMs()];
       show(formatOperationProgress(last));
     };
     const streamed = await client.stream(path, onLine, streamIdleTimeoutMs);
@@ -72,15 +75,17 @@ export async function followOperationUntilGone<Gone = never>(
     }
     const nowMs = context.clock.monotonicMs();
     lostAtMs ??= nowMs;
+    const lost = { client, kind: last?.kind, sinceMs };
     if (!streamed.ok && nowMs - lostAtMs > reconnectTimeoutMs) {
       show(undefined);
-      return fail("unreachable", `lost the connection while following ${options.name}`, { cause: streamed.error });
+      return err(lostContactError(`lost the connection while following ${options.name}`, lost, streamed.error));
     }
     // Nodes of the first release send no heartbeat and are silent during a long step, so reconnect without reporting
     // them as unreachable.
     const isSilent = !streamed.ok && !(hasLines && !hasHeartbeats);
     show(isSilent ? `waiting for ${client.label} to respond again` : formatOperationProgress(last));
     if (isSilent) options.onSilence?.();
+    if (isSilent && !context.io.signal.aborted) reportLostContact(context, lost, reconnectTimeoutMs);
     await context.clock.sleep(reconnectIntervalMs, context.io.signal);
     if (context.io.signal.aborted) {
       show(undefined);
@@ -116,17 +121,14 @@ export async function sendWriteWithProgress<Json>(
 ): Promise<Result<NodeApiWriteOutcome<Json>, AppError>> {
   const before = await listOperations(client);
   if (!before.ok) return before;
-  const stop = new AbortController();
-  const progressDone = showRunningOperation(context, client, kind, stop.signal);
-  const answer = await write();
-  stop.abort();
-  await progressDone;
+  const lost = { client, kind, sinceMs: context.clock.monotonicMs() };
+  const answer = await showOperationDuring(context, client, kind, write);
   if (answer.ok) return ok({ kind: "answer", answer: answer.value });
   if (context.io.signal.aborted) return interruptedError(client, kind);
   if (answer.error.code !== "unreachable") return answer;
-  const now = await listOperationsWithRetry(context, client);
+  const now = await listOperationsWithRetry(context, client, lost);
   if (context.io.signal.aborted) return interruptedError(client, kind);
-  if (!now.ok) return answer;
+  if (!now.ok) return err(lostContactError(`the result of the ${kind} operation is unknown`, lost, answer.error));
   const known = new Set(before.value.map(({ id }) => id));
   // If the request never arrived, any operation that started meanwhile belongs to another operator.
   const isOwn = ({ requester }: Operation): boolean =>
@@ -151,17 +153,15 @@ export async function sendConfirmWithProgress(
 ): Promise<Result<ApplyAnswer | undefined, AppError>> {
   const untilMs = context.clock.monotonicMs() + reconnectTimeoutMs;
   for (let isRepeated = false; ; isRepeated = true) {
-    const stop = new AbortController();
-    const progressDone = showRunningOperation(context, client, "apply", stop.signal);
-    const answer = await confirm();
-    stop.abort();
-    await progressDone;
+    const lost = { client, kind: "apply", sinceMs: context.clock.monotonicMs() } as const;
+    const answer = await showOperationDuring(context, client, "apply", confirm);
     if (answer.ok) return ok("cancelled" in answer.value.json ? undefined : answer.value.json);
     // An earlier attempt may have arrived late.
     if (isRepeated && answer.error.code === "not-waiting") break;
     if (answer.error.code !== "unreachable") return answer;
-    const listed = await listOperationsWithRetry(context, client);
-    if (!listed.ok && listed.error.code === "unreachable") return answer;
+    const listed = await listOperationsWithRetry(context, client, lost);
+    if (!listed.ok && listed.error.code === "unreachable")
+      return err(lostContactError("the result of the confirmation is unknown", lost, answer.error));
     if (listed.ok && !listed.value.some((each) => each.id === id && each.phase === "awaiting-confirmation")) break;
     if (context.io.signal.aborted) break;
     if (context.clock.monotonicMs() > untilMs) return answer;
@@ -214,10 +214,12 @@ const interruptedError = (client: NodeClient, kind: Operation["kind"]): Result<n
 async function listOperationsWithRetry(
   context: CctlContext,
   client: NodeClient,
+  lost: LostContact,
 ): Promise<Result<readonly Operation[], AppError>> {
   const untilMs = context.clock.monotonicMs() + reconnectTimeoutMs;
   const show = createProgressLine(context);
   for (;;) {
+    reportLostContact(context, lost, reconnectTimeoutMs);
     const listed = await listOperations(client);
     const isLost = !listed.ok && listed.error.code === "unreachable";
     if (!isLost || context.io.signal.aborted || context.clock.monotonicMs() > untilMs) {
@@ -229,32 +231,45 @@ async function listOperationsWithRetry(
   }
 }
 
-/**
- * Polls the running operation and shows its progress, on a terminal only. Errors are ignored, because the write request
- * reports them.
- */
-async function showRunningOperation(
+/** Shows the running operation's progress during a request. Errors are ignored, because the request reports them. */
+async function showOperationDuring<T>(
   context: CctlContext,
   client: NodeClient,
   kind: Operation["kind"],
-  signal: AbortSignal,
-): Promise<void> {
-  if (!isInteractive(context)) return;
-  const show = createProgressLine(context);
-  let tookMs = 0;
-  for (;;) {
-    await context.clock.sleep(choosePauseMs(tookMs, reconnectIntervalMs, MAX_NODE_POLL_INTERVAL_MS), signal);
-    if (signal.aborted) break;
-    const startedMs = context.clock.monotonicMs();
-    const operations = await listOperations(client);
-    tookMs = context.clock.monotonicMs() - startedMs;
-    if (!operations.ok) continue;
-    const running = operations.value.find(
-      (operation) => operation.kind === kind && !isOperationFinished(operation.phase),
-    );
-    if (running !== undefined) show(formatOperationProgress(running));
+  request: () => Promise<T>,
+): Promise<T> {
+  const { clock, waits } = context;
+  const readProgress: DescribeWait = async () => {
+    const listed = await listOperations(client);
+    const running = listed.ok
+      ? listed.value.find((one) => one.kind === kind && !isOperationFinished(one.phase))
+      : undefined;
+    return running && formatOperationProgress(running);
+  };
+  if (!isInteractive(context)) {
+    const describe: DescribeWait = async () =>
+      `${client.name}: ${(await readProgress()) ?? "waiting for its response"}`;
+    waits?.add(describe);
+    return request().finally(() => waits?.delete(describe));
   }
+  const show = createProgressLine(context);
+  const stop = new AbortController();
+  const poll = async (): Promise<void> => {
+    for (let tookMs = 0; ;) {
+      await clock.sleep(choosePauseMs(tookMs, reconnectIntervalMs, MAX_NODE_POLL_INTERVAL_MS), stop.signal);
+      const startedMs = clock.monotonicMs();
+      const progress = stop.signal.aborted ? undefined : await readProgress();
+      if (stop.signal.aborted) return;
+      tookMs = clock.monotonicMs() - startedMs;
+      if (progress !== undefined) show(progress);
+    }
+  };
+  // The last poll is not awaited, because on a node that has gone it would delay the report of that.
+  void poll();
+  const response = await request();
+  stop.abort();
   show(undefined);
+  return response;
 }
 
 export function parseOperation(line: string): Operation | undefined {
@@ -283,16 +298,24 @@ export function formatOperationProgress(operation: Operation | undefined): strin
 
 const isInteractive = (context: CctlContext): boolean => context.io.ask !== undefined && context.output === "text";
 
-/** Returns a function that redraws a single progress line, on a terminal only. Passing undefined clears the line. */
-export function createProgressLine(context: CctlContext): (text: string | undefined) => void {
-  if (!isInteractive(context)) return () => undefined;
+/**
+ * Returns a function that says what the command waits for; undefined ends the wait. On a terminal it redraws one line.
+ * Elsewhere the heartbeat prints the latest text, after the name of the `node`.
+ */
+export function createProgressLine(context: CctlContext, node?: string): (text: string | undefined) => void {
   const startedAtMs = context.clock.monotonicMs();
+  let latest: string | undefined;
+  const describe: DescribeWait = async () => (node === undefined ? latest : `${node}: ${latest}`);
   return (text) => {
+    latest = text;
+    if (text === undefined) context.waits?.delete(describe);
+    else context.waits?.add(describe);
+    if (!isInteractive(context)) return;
     const seconds = Math.round((context.clock.monotonicMs() - startedAtMs) / 1000);
     const line =
       text === undefined
         ? ""
         : escapeControlChars(`${seconds}s  ${text}`).slice(0, Math.max(20, context.io.columns - 1));
-    context.io.err(`\r\u001b[K${line}`);
+    context.io.err(`${CLEAR_LINE}${line}`);
   };
 }

@@ -111,3 +111,19 @@ test("can still confirm a change whose response was lost during the k0s restart"
     "POST /v1/operations/op1/confirm",
   );
 });
+
+test("says what a node that has gone does by itself, and gives up with the command that shows the result", async () => {
+  let isGone = false;
+  const { host } = await enrollNode((request) => {
+    isGone ||= request.path === "/v1/config";
+    if (!isGone) return scriptSuccessfulApply([])(request);
+    void host.clock.sleep(300_000);
+    return { body: "", breaksOff: true };
+  });
+  const { status, err } = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
+  expect(status).toBe(3);
+  expect(err.match(/lost contact with node1 .*; waiting up to 15 min/g)).toHaveLength(1);
+  expect(err).toContain("if it lost power, it rolls back an unfinished or unconfirmed change");
+  expect(err).toContain("cctl: the result of the apply operation is unknown");
+  expect(err).toContain("hint: check the node's power and network, then see the result with `cctl operations node1`");
+});

@@ -4,6 +4,7 @@ export const uiCommand: CctlCommand = {
   words: ["ui"],
   operands: "[ADDR…]",
   summary: "Open a web UI for the given nodes, or for all known nodes",
+  isOpenEnded: true,
   example: "cctl ui --port 8080",
   flags: [
     clusterFileFlag,
