@@ -10,6 +10,7 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { isYesReply } from "../shell/fingerprint.ts";
 import { type NodeApiWriteOutcome, operationToResult, sendConfirmWithProgress } from "../shell/follow.ts";
+import { reportLostContact } from "../shell/lost-contact.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { reconnectTimeoutMs, reconnectIntervalMs } from "../client/read-stream.ts";
 
@@ -192,10 +193,13 @@ export async function waitForApplyPendingOrDone(
   client: NodeClient,
   id: string,
 ): Promise<Result<Operation, AppError>> {
-  const untilMs = context.clock.monotonicMs() + reconnectTimeoutMs;
+  let sinceMs = context.clock.monotonicMs();
   for (;;) {
     const answer = await client.get(`/v1/operations/${encodeURIComponent(id)}`);
-    if (!answer.ok && (answer.error.code !== "unreachable" || context.clock.monotonicMs() > untilMs)) return answer;
+    if (answer.ok) sinceMs = context.clock.monotonicMs();
+    else if (answer.error.code !== "unreachable" || context.clock.monotonicMs() - sinceMs > reconnectTimeoutMs)
+      return answer;
+    else reportLostContact(context, { client, kind: "apply", sinceMs }, reconnectTimeoutMs);
     const operation = answer.ok ? answer.value.json : undefined;
     if (operation?.phase === "awaiting-confirmation") return ok(operation);
     if (operation !== undefined && isOperationFinished(operation.phase)) return operationToResult(operation);

@@ -6,6 +6,7 @@ import { choosePauseMs } from "../../lib/wait/poll.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
 import { createProgressLine, MAX_NODE_POLL_INTERVAL_MS } from "../shell/follow.ts";
+import { reportLostContact } from "../shell/lost-contact.ts";
 import { reconnectIntervalMs, reconnectTimeoutMs } from "../client/read-stream.ts";
 import { explainTooOld, isUnknownRoute } from "../client/too-old.ts";
 
@@ -35,10 +36,11 @@ export async function backUpVolumesIfScheduled(
 }
 
 async function waitForTask(
-  { clock, io }: CctlContext,
+  context: CctlContext,
   client: NodeClient,
   { task, id, onPoll }: { readonly task: Task; readonly id: string; readonly onPoll: () => void },
 ): TaskResult {
+  const { clock, io } = context;
   const hint = `see \`cctl volume list ${client.name}\` and \`cctl events ${client.name}\``;
   let respondedAtMs = clock.monotonicMs();
   let hasWaitedForExit = false;
@@ -61,7 +63,12 @@ async function waitForTask(
         return fail("stopped", `the volume ${task} was interrupted on the node`, { hint: `${hint}, then try again` });
     } else if (response.error.code !== "unreachable" || sentAtMs - respondedAtMs > reconnectTimeoutMs) {
       return fail(response.error.code, `failed to follow the volume ${task}`, { cause: response.error, hint });
-    }
+    } else
+      reportLostContact(
+        context,
+        { client, kind: "backup", sinceMs: respondedAtMs, command: "volume list" },
+        reconnectTimeoutMs,
+      );
     const pauseMs = choosePauseMs(clock.monotonicMs() - sentAtMs, reconnectIntervalMs, MAX_NODE_POLL_INTERVAL_MS);
     await clock.sleep(pauseMs, io.signal);
   }

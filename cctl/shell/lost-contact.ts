@@ -45,7 +45,12 @@ export interface LostContact {
   readonly kind: OperationKind | undefined;
   /** When the node last responded, by the monotonic clock. */
   readonly sinceMs: number;
+  /** The cctl command that shows the result, if that is not `operations`. */
+  readonly command?: string;
 }
+
+const formatResultCommand = ({ client, command = "operations" }: LostContact): string =>
+  `\`cctl ${command} ${client.name}\``;
 
 const describeNextSteps = ({ kind }: LostContact): string =>
   `the node goes on without cctl${kind === undefined ? "" : `; ${WHAT_THE_NODE_DOES[kind]}`}`;
@@ -54,9 +59,9 @@ const describeNextSteps = ({ kind }: LostContact): string =>
 export function reportLostContact({ clock, notify }: CctlContext, lost: LostContact, waitMs: number): void {
   if (clock.monotonicMs() - lost.sinceMs < REPORT_AFTER_MS) return;
   const lines = [
-    `lost contact with ${lost.client.label}; waiting up to ${waitMs / 60_000} min for it`,
+    `lost contact with ${lost.client.label}; waiting up to ${Math.round(waitMs / 60_000)} min for it`,
     describeNextSteps(lost),
-    `you can press Ctrl-C, and see the result later with \`cctl operations ${lost.client.name}\``,
+    `you can press Ctrl-C, and see the result later with ${formatResultCommand(lost)}`,
   ];
   notify(lines.map((line) => escapeControlChars(line)).join("\n  "));
 }
@@ -66,5 +71,5 @@ export const lostContactError = (message: string, lost: LostContact, { code, mes
   appError("unreachable", message, {
     cause: appError(code, reason),
     details: [describeNextSteps(lost)],
-    hint: `check the node's power and network, then see the result with \`cctl operations ${lost.client.name}\``,
+    hint: `check the node's power and network, then see the result with ${formatResultCommand(lost)}`,
   });

@@ -13,6 +13,7 @@ import {
   createProgressLine,
   sendWriteWithProgress,
 } from "../shell/follow.ts";
+import { reportLostContact } from "../shell/lost-contact.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import type { UpgradeCommandOptions } from "./model.ts";
 import { reconnectTimeoutMs } from "../client/read-stream.ts";
@@ -47,12 +48,13 @@ export async function followUpgradeOperation(
   const show = createProgressLine(context);
   const hint = `run cctl upgrade --status ${client.name} to see the progress, or cctl upgrade on the same nodes to resume watching`;
   let lastContactAtMs = clock.monotonicMs();
+  let kind: Operation["kind"] | undefined;
   try {
     for (;;) {
       let last: Operation | undefined;
       const onLine = (line: string): void => {
         last = parseOperation(line) ?? last;
-        lastContactAtMs = clock.monotonicMs();
+        [kind, lastContactAtMs] = [last?.kind, clock.monotonicMs()];
         show(`${client.label}: ${formatOperationProgress(last)}`);
       };
       const response = await client.stream(
@@ -72,7 +74,10 @@ export async function followUpgradeOperation(
           hint: `check the node's console; ${hint}`,
         });
       }
-      if (last === undefined) show(`waiting for ${client.label} to respond again`);
+      if (last === undefined) {
+        show(`waiting for ${client.label} to respond again`);
+        reportLostContact(context, { client, kind, sinceMs: lastContactAtMs }, unreachableTimeoutMs);
+      }
       await clock.sleep(RECONNECT_DELAY_MS, io.signal);
     }
   } finally {

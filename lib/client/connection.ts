@@ -152,6 +152,8 @@ async function callWhileNodeIsAlive(
   const response = runCall(socket, { where, host: formatNodeAddress(options.address) }, call, options.signal).finally(
     () => ended.abort(),
   );
+  // A short idle timeout reveals a silent node as quickly as probes would.
+  if (call.idleTimeoutMs <= 2 * PROBE_TIMEOUT_MS) return response;
   const isGone = await waitUntilNodeIsGone({
     clock: {
       monotonicMs: () => performance.now(),

@@ -229,7 +229,7 @@ test(
       `all: { cluster: { name: corium } }\nmachines: [${machine}]\n`,
     );
     const result = await operator.cctl(["cluster", "shutdown", "-f", "cluster.yaml", "--yes"], LONG_MS);
-    expect([result.exitCode, result.stderr]).toEqual([0, ""]);
+    expect([result.exitCode, result.stderr.replaceAll(/^cctl: still running after .*\n/gm, "")]).toEqual([0, ""]);
     expect(result.stdout).toContain("unmounting the volumes\nshutting down n12");
     await vm.waitExit(LONG_MS);
     expect(await readOrders(n12, "csi")).toBe(LAST_WRITE);

@@ -18,11 +18,7 @@ import {
 import { escapeControlChars } from "../../output/printable.ts";
 import { startNodeQueries } from "../../cluster/each-node.ts";
 import type { CctlStore } from "../../store/store.ts";
-import {
-  createRevocationSyncHook,
-  type RevocationClientFactory,
-  sendRevocations,
-} from "../../client/send-revocations.ts";
+import { createRevocationSyncHook, sendRevocations } from "../../client/send-revocations.ts";
 import { selectCertificatesToRevoke, type RevocationContext } from "./choose-certificates.ts";
 import {
   readOwnCertificateEntry,
@@ -196,7 +192,11 @@ export async function sendRevocationsAfterClaim(context: CctlContext, node: Pinn
   const ledger = await readCertificateLedger(context.store);
   if (ledger.ok && listRevokedCertificates(ledger.value).length === 0) return;
   const reset = await updateCertificateLedger(context, (now) => withRevocationsUndelivered(now, node.fingerprint));
-  const sent = reset.ok ? await createRevocationSyncHook(context, node, clientFactoryFor(node.address))("") : reset;
+  const sent = reset.ok
+    ? await createRevocationSyncHook(context, node, () =>
+        createNodeClient(context, node.address, { isUpgrading: true }),
+      )("")
+    : reset;
   if (sent.ok) return;
   context.io.err(
     `cctl: warning: failed to send the certificate revocations to the node: ${escapeControlChars(formatErrorOnOneLine(sent.error))}\n`,
