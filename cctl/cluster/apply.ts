@@ -11,7 +11,7 @@ import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../shell/print-response.ts";
 import { requireRecordedTogether } from "../nodes/same-cluster.ts";
 import { executePhases, withChangeRecord } from "../engine/execute.ts";
-import { type LiveNode, formatLabels } from "../engine/model.ts";
+import { type LiveNode, formatLabels, restartsController } from "../engine/model.ts";
 import { isLeaderHostname, orderLeaderLast } from "../engine/order.ts";
 import type { NodeChange } from "../engine/rolling-change.ts";
 import { createRun } from "../engine/run.ts";
@@ -74,6 +74,7 @@ export async function rollOutDocumentToControllers(
   const phase: SharedChangePhase = {
     kind: "shared-change",
     steps: [],
+    stops: changed.filter(restartsController),
     nodes: nodes.filter((node) => changed.includes(node)),
     onApplied: ({ label }, answer) => answers.set(label, answer),
   };

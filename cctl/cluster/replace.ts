@@ -161,9 +161,10 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   };
   const phases: readonly ReplacePhase[] = [
     // The key goes first, so that the old node stays in the cluster if the new one refuses it.
-    { kind: "send-recovery-key", nodes: [joining], steps: [] },
+    { kind: "send-recovery-key", nodes: [joining], stops: [], steps: [] },
     {
       kind: "remove",
+      stops: [],
       nodes: isKnown ? [{ name: old, label: old }] : [],
       steps: [
         ...(hasNode ? [`delete the Kubernetes Node ${old}; its pods are recreated on other nodes`] : []),
@@ -173,6 +174,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
     },
     {
       kind: "join",
+      stops: [],
       nodes: [joining],
       steps: [`send ${label} its document and a join token; it joins as a ${role}`],
     },

@@ -11,7 +11,7 @@ import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
 import { mapConcurrently } from "../nodes/many-nodes.ts";
 import { printJsonOrYaml } from "../shell/print-response.ts";
 import { executePhases, withChangeRecord } from "../engine/execute.ts";
-import { DEFAULT_ROLLOUT_TIME_LIMIT, type LiveNode } from "../engine/model.ts";
+import { DEFAULT_ROLLOUT_TIME_LIMIT, type LiveNode, restartsController } from "../engine/model.ts";
 import { type NodeChange, type RollingChangePhase, executeRollingChange } from "../engine/rolling-change.ts";
 import { createRun } from "../engine/run.ts";
 import { inspectNode } from "../engine/snapshot.ts";
@@ -111,7 +111,8 @@ export async function confirmAndRollOutToNodes(
   }
   const nodes = all.filter(({ plan }) => plan.status !== "unchanged");
   const order = `the nodes change one at a time; all roll back unless every node has the change within ${confirmWithin}`;
-  const phase: RollingChangePhase = { kind: "rolling-change", steps: [order], nodes, confirmWithin, ...hooks };
+  const stops = nodes.filter(restartsController);
+  const phase: RollingChangePhase = { kind: "rolling-change", steps: [order], nodes, stops, confirmWithin, ...hooks };
   const text = [
     ...all.map(({ label, plan }) => formatApplyPlan(plan, label, context.paint)),
     ...(nodes.length === 0 ? [] : [...ownNotes, ...phase.steps].map((note) => `${escapeControlChars(note)}\n`)),

@@ -3,7 +3,7 @@ import { type AppError, appError, flattenError, formatError, formatErrorOnOneLin
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import type { NodeFailure } from "./for-each-node.ts";
-import type { Phase, RunNode } from "./model.ts";
+import type { Phase, RunNode, LiveNode } from "./model.ts";
 import { isK0sDown } from "./order.ts";
 import { checkAllControllersUp, checkControllerCanStop } from "./quorum.ts";
 import type { ChangeRecord } from "./record.ts";
@@ -16,12 +16,15 @@ export type PhaseExecutors<P extends Phase> = {
   readonly [K in P["kind"]]: PhaseExecutor<Extract<P, { readonly kind: K }>>;
 };
 
+const listGuardedControllers = ({ stops }: Phase): readonly LiveNode[] => (typeof stops === "string" ? [] : stops);
+
 /**
  * Checks before anything changes that etcd can bear the first phase that needs all controllers. Nothing can be said
  * about the phases after a repair, but each controller is checked again when its turn comes.
  */
 export async function checkPhases(run: Run, phases: readonly Phase[]): Promise<Result<unknown, AppError>> {
-  for (const { stops = [], addsController, repairsControlPlane } of phases) {
+  for (const phase of phases) {
+    const [{ addsController, repairsControlPlane }, stops] = [phase, listGuardedControllers(phase)];
     if (repairsControlPlane === true || stops.some(isK0sDown)) break;
     if (stops[0] !== undefined) return checkControllerCanStop(run, stops[0]);
     if (addsController === true) return checkAllControllersUp(run);
@@ -42,7 +45,9 @@ export async function executePhases<P extends Phase>(
     if (!ready.ok) return ready;
     // TypeScript cannot tell that the executor under a phase's own kind accepts that phase.
     const execute = executors[phase.kind as P["kind"]] as PhaseExecutor<P>;
+    run.stopping = listGuardedControllers(phase);
     const result = await execute(run, phase);
+    run.stopping = [];
     if (!result.ok) return result;
   }
   return ok(undefined);

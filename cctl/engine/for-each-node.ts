@@ -7,7 +7,7 @@ import type { Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { type LiveNode, type RunNode, runsControlPlane } from "./model.ts";
 import { type LastRole, orderForRestart } from "./order.ts";
-import { type RetryOptions, checkControllerCanStopNow, withCurrentStatus } from "./quorum.ts";
+import { type RetryOptions, checkControllerCanStop, withCurrentStatus } from "./quorum.ts";
 import type { Run } from "./run.ts";
 import { readClusterState } from "./snapshot.ts";
 
@@ -23,9 +23,9 @@ export interface NodeLoop<N extends RunNode> {
   readonly last?: LastRole | undefined;
   /** How many nodes without a control plane go together. The default is one. */
   readonly batchSize?: number | undefined;
-  /** Returns true if the work stops k0s on this controller, which is then checked against etcd's quorum first. */
-  readonly stopsController?: (node: N) => boolean;
-  readonly quorumRetry?: RetryOptions;
+  /** Marks a loop that only prepares or follows the stops of its phase, and so needs no quorum check. */
+  readonly keepsK0sRunning?: true;
+  readonly quorumRetry?: Pick<RetryOptions, "retryForMs">;
   /** By default no further node is started after a failure, or after Ctrl-C. */
   readonly continuesAfterFailure?: boolean;
   readonly work: (node: N, turn: NodeTurn<N>) => Promise<Result<unknown, AppError>>;
@@ -59,13 +59,14 @@ export async function forEachNode<N extends RunNode>(
 async function runNode<N extends RunNode>(
   run: Run,
   node: N,
-  { stopsController, quorumRetry, continuesAfterFailure, work }: NodeLoop<N>,
+  { keepsK0sRunning, quorumRetry, continuesAfterFailure, work }: NodeLoop<N>,
   turn: NodeTurn<N>,
 ): Promise<readonly NodeFailure<N>[]> {
   if (run.context.io.signal.aborted && continuesAfterFailure !== true)
     return [{ node, error: appError("interrupted", "interrupted"), hasStarted: false }];
-  if (runsControlPlane(node) && stopsController?.(node) === true && !run.hasSoleController) {
-    const spared = await checkControllerCanStopNow(run, node, quorumRetry);
+  const stopping = run.stopping.find(({ label }) => label === node.label);
+  if (stopping !== undefined && keepsK0sRunning !== true && !run.hasSoleController) {
+    const spared = await checkControllerCanStop(run, await withCurrentStatus(stopping), quorumRetry);
     if (!spared.ok) return [{ node, error: spared.error, hasStarted: false }];
   }
   const result = await work(node, turn);

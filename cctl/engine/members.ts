@@ -32,6 +32,7 @@ export async function drainNodes<N extends MemberNode>(
 ): Promise<readonly NodeFailure<N>[]> {
   const cordonPath = isForUpgrade ? "/v1/lifecycle/cordon?upgrade=true" : "/v1/lifecycle/cordon";
   const notCordoned = await forEachNode(run, nodes, {
+    keepsK0sRunning: true,
     work: (node) =>
       callAnyController(
         run,
@@ -41,6 +42,7 @@ export async function drainNodes<N extends MemberNode>(
   });
   if (notCordoned.length > 0) return notCordoned;
   return forEachNode(run, nodes, {
+    keepsK0sRunning: true,
     async work(node) {
       const ready = (await beforeEach?.()) ?? ok(undefined);
       if (!ready.ok) return ready;

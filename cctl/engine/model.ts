@@ -55,8 +55,12 @@ export interface Phase {
   readonly steps: readonly string[];
   /** The nodes that the phase may change. */
   readonly nodes: readonly RunNode[];
-  /** The controllers whose k0s the phase stops or restarts. */
-  readonly stops?: readonly LiveNode[];
+  /**
+   * The controllers whose k0s the phase stops or restarts. Before the turn of each, the engine checks that etcd can spare
+   * it. A phase that stops controllers without that check must say why: the node's route makes a check of its own, or
+   * the operator has given up the quorum.
+   */
+  readonly stops: readonly LiveNode[] | "checked-by-node" | "quorum-waived";
   /** True if the phase adds a member to etcd, which is safe only while all members are up. */
   readonly addsController?: boolean;
   /** True if the phase removes or revives a controller that is down. */

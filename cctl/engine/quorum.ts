@@ -7,6 +7,7 @@ import { reconnectIntervalMs } from "../client/read-stream.ts";
 import type { LiveNode } from "./model.ts";
 import { isK0sDown } from "./order.ts";
 import type { Run } from "./run.ts";
+import { createProgressLine } from "../shell/follow.ts";
 
 /** With these errors another controller, or the same one a little later, may still succeed. */
 const TRANSIENT_CODES: readonly AppError["code"][] = ["unreachable", "busy", "kubernetes", "etcd", "address-unheld"];
@@ -49,24 +50,18 @@ export async function callAnyController<T>(
 export async function checkControllerCanStop(
   run: Run,
   node: LiveNode,
-  { retryForMs, onWait }: RetryOptions = {},
+  { retryForMs }: Pick<RetryOptions, "retryForMs"> = {},
 ): Promise<Result<unknown, AppError>> {
   if (run.hasSoleController || isK0sDown(node)) return ok(undefined);
   const controllers = [node, ...run.controllers.filter(({ label }) => label !== node.label)];
   const check = (client: NodeClient) => client.post("/v1/upgrade/spare", { controller: node.status.hostname });
+  const show = createProgressLine(run.context);
   return callAnyController({ ...run, controllers }, check, {
     retryForMs,
     waitsFor: ["members-silent"],
-    ...(onWait && { onWait }),
-  });
+    onWait: ({ message }) => show(`waiting: ${message}`),
+  }).finally(() => show(undefined));
 }
-
-/** Reads the controller's status again first, because its k0s may have started since the snapshot. */
-export const checkControllerCanStopNow = async (
-  run: Run,
-  node: LiveNode,
-  retry?: RetryOptions,
-): Promise<Result<unknown, AppError>> => checkControllerCanStop(run, await withCurrentStatus(node), retry);
 
 /** If the node does not respond, nothing is assumed about its k0s, so that no quorum check is skipped. */
 export async function withCurrentStatus(node: LiveNode): Promise<LiveNode> {

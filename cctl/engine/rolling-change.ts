@@ -59,7 +59,6 @@ export async function executeRollingChange(run: Run, phase: RollingChangePhase):
   const failures = await forEachNode(run, nodes, {
     last,
     batchSize,
-    stopsController: restartsController,
     async work(node, { context, remaining }) {
       const operation = await during(node, remaining, () => applyPending({ ...run, context }, phase, node, uncertain));
       if (operation.ok && operation.value !== undefined) pending.push({ ...node, operation: operation.value });
@@ -135,6 +134,7 @@ async function verifyPending(
     return fail(proven.error.code, "the change failed verification, so no node keeps it", { cause: proven.error });
   const failures = await forEachNode(run, [...pending], {
     batchSize: MAX_CONCURRENT_NODES,
+    keepsK0sRunning: true,
     async work(node) {
       const listed = await listOperations(node.client);
       if (!listed.ok) return listed;
@@ -166,7 +166,6 @@ async function rollBackAll(
   const failures = await forEachNode(run, pending, {
     last,
     batchSize,
-    stopsController: restartsController,
     continuesAfterFailure: true,
     async work(node, { remaining }) {
       const restarting = restartsController(node) ? uncertain.find(restartsController) : undefined;
@@ -192,6 +191,7 @@ async function confirmAll(
 ): Promise<Result<void, AppError>> {
   const failures = await forEachNode(run, pending, {
     batchSize: MAX_CONCURRENT_NODES,
+    keepsK0sRunning: true,
     continuesAfterFailure: true,
     async work(node, { context }) {
       const confirm = () => node.client.post(pathOf(node, "confirm"), {});

@@ -19,6 +19,8 @@ export interface Run {
   readonly etags: Map<string, string>;
   /** The host name of the k0s leader when it was last seen, in lower case. */
   leader: string | undefined;
+  /** The controllers that the current phase stops. */
+  stopping: readonly LiveNode[];
 }
 
 export type RunOptions = Partial<Pick<Run, "hasSoleController" | "report" | "changes" | "leader">>;
@@ -36,6 +38,7 @@ export function createRun(context: CctlContext, nodes: readonly RunNode[], optio
     changes: options.changes ?? createChangeRecord(),
     etags: new Map(),
     leader: options.leader,
+    stopping: [],
   };
 }
 

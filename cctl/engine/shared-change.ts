@@ -50,6 +50,7 @@ export async function executeSharedChange(run: Run, phase: SharedChangePhase): P
   // The leader gets its files last, because manifests take effect as soon as the leader has them.
   const failures = await forEachNode(run, phase.nodes, {
     last: "leader",
+    keepsK0sRunning: true,
     async work(node) {
       const operation = await writeFiles(run, phase, node);
       if (operation.ok && operation.value !== undefined) staged.push({ ...node, operation: operation.value });
@@ -105,6 +106,7 @@ const pathOf = <V extends "confirm" | "confirm?last=true" | "cancel">({ operatio
 async function rollBackStaged(run: Run, { subject = "" }: SharedChangePhase, staged: readonly StagedNode[]) {
   await forEachNode(run, staged, {
     continuesAfterFailure: true,
+    keepsK0sRunning: true,
     async work(node) {
       const cancelled = await node.client.post(pathOf(node, "cancel"), {});
       const state = cancelled.ok
@@ -127,7 +129,6 @@ async function restartAll(
   let rejection: AppError | undefined;
   const failures = await forEachNode(run, staged, {
     last: "leader",
-    stopsController: restartsController,
     async work(node, { context, remaining }) {
       const { client, operation } = node;
       waiting.delete(node);

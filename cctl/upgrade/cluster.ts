@@ -18,7 +18,7 @@ import { isClusteredNode, isControllerNode, isWorkerNode } from "./plan.ts";
 import { upgradeUnreachableTimeoutMs } from "./watch.ts";
 
 /** How long a cluster may take to recover after one of its controllers was down. */
-const RECOVERY_TIMEOUT_MS = 5 * 60_000;
+export const RECOVERY_TIMEOUT_MS = 5 * 60_000;
 /** The time allowed for staging plus a drain of up to ten minutes. */
 const PREPARE_SECONDS = 30 * 60;
 

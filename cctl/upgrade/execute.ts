@@ -4,7 +4,6 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { executePhases, firstFailureToResult } from "../engine/execute.ts";
 import { type NodeLoop, forEachNode } from "../engine/for-each-node.ts";
 import { drainNodes } from "../engine/members.ts";
-import { checkControllerCanStopNow } from "../engine/quorum.ts";
 import type { Run } from "../engine/run.ts";
 import { prepareUpgradeBackupOptions, reportPreUpgradeBackup, withoutPreUpgradeBackup } from "./backup.ts";
 import {
@@ -14,6 +13,7 @@ import {
   removeUpgradeCordons,
   retryWhileClusterRecovers,
   waitForVipHolder,
+  RECOVERY_TIMEOUT_MS,
 } from "./cluster.ts";
 import type { PlannedUpgradeNode, RolloutProgress, UpgradeCommandOptions } from "./model.ts";
 import type { OneAtATimePhase, UpgradePhase } from "./phases.ts";
@@ -54,6 +54,8 @@ async function upgradeOneAtATime(
   const { run, cluster } = rollout;
   const failures = await forEachNode(run, nodes, {
     last: "leader",
+    // Staging and draining take minutes, so the quorum is checked later, by the loop that reboots.
+    keepsK0sRunning: true,
     async work(node, { remaining }) {
       const upgraded = await upgradeTogether(rollout, [node]);
       const vip = cluster !== undefined && isControllerNode(node) ? node.status.ha?.vip : undefined;
@@ -71,8 +73,8 @@ async function upgradeTogether(
 ): Promise<Result<void, AppError>> {
   const { run, options, backupNodes, progress } = rollout;
   const cluster = nodes.every(isClusteredNode) ? rollout.cluster : undefined;
-  const onAll = async (work: NodeLoop<PlannedUpgradeNode>["work"]): Promise<Result<void, AppError>> =>
-    firstFailureToResult(await forEachNode(run, nodes, { batchSize: nodes.length, work }));
+  const onAll = async (loop: NodeLoop<PlannedUpgradeNode>): Promise<Result<void, AppError>> =>
+    firstFailureToResult(await forEachNode(run, nodes, { batchSize: nodes.length, ...loop }));
 
   const makesBackup = (node: PlannedUpgradeNode): boolean => backupNodes.includes(node);
   const withBackup = nodes.some(makesBackup) ? await prepareUpgradeBackupOptions(run.context, options) : ok(options);
@@ -84,46 +86,34 @@ async function upgradeTogether(
   if (!held.ok) return held;
   progress.hasHold ||= rollout.cluster !== undefined;
 
-  const staged = await onAll(async (node, { context }) => {
-    const result = await stageRelease(context, node, optionsOf(node), cluster !== undefined);
-    if (!result.ok) progress.outcomes.set(node.label, upgradeOutcomeFromError(result.error));
-    else if (options.way === "apply") progress.outcomes.set(node.label, "staged");
-    return result;
+  const staged = await onAll({
+    keepsK0sRunning: true,
+    async work(node, { context }) {
+      const result = await stageRelease(context, node, optionsOf(node), cluster !== undefined);
+      if (!result.ok) progress.outcomes.set(node.label, upgradeOutcomeFromError(result.error));
+      else if (options.way === "apply") progress.outcomes.set(node.label, "staged");
+      return result;
+    },
   });
   if (!staged.ok || options.isStageOnly) return staged;
 
-  const prepared = cluster === undefined ? ok(undefined) : await prepareForReboot(rollout, cluster, nodes);
-  if (!prepared.ok) return prepared;
+  const renewLease = async () => (cluster === undefined ? ok(undefined) : acquireUpgradeLease(run, cluster));
+  const draining = nodes.filter((node) => decideDrain(node, cluster?.first, options) === true);
+  const drained = await retryWhileClusterRecovers(run, async (retry) =>
+    firstFailureToResult(await drainNodes(run, draining, { isForUpgrade: true, retry, beforeEach: renewLease })),
+  );
+  if (!drained.ok) return drained;
 
-  return onAll(async (node, { context }) => {
+  let renewing: ReturnType<typeof renewLease> | undefined;
+  const reboot: NodeLoop<PlannedUpgradeNode>["work"] = async (node, { context }) => {
+    const renewed = await (renewing ??= renewLease());
+    if (!renewed.ok) return renewed;
     const booted = await trialBootRelease(context, node, optionsOf(node));
     const outcome = booted.ok ? "good" : upgradeOutcomeFromError(booted.error);
     progress.outcomes.set(node.label, outcome);
     const result = booted.ok && cluster !== undefined ? await removeUpgradeCordons(run, [node]) : booted;
     if (makesBackup(node) && outcome !== "unknown") await reportPreUpgradeBackup(context, node);
     return result;
-  });
-}
-
-/**
- * Drains the nodes first, which takes minutes, and only then runs the checks that must hold at the moment of the reboot.
- * That is why the quorum check is here, and not at the start of the controller's turn.
- */
-async function prepareForReboot(
-  { run, options }: Rollout,
-  cluster: UpgradeCluster,
-  nodes: readonly PlannedUpgradeNode[],
-): Promise<Result<unknown, AppError>> {
-  const renewLease = (): Promise<Result<unknown, AppError>> => acquireUpgradeLease(run, cluster);
-  const draining = nodes.filter((node) => decideDrain(node, cluster.first, options) === true);
-  const drained = await retryWhileClusterRecovers(run, async (retry) =>
-    firstFailureToResult(await drainNodes(run, draining, { isForUpgrade: true, retry, beforeEach: renewLease })),
-  );
-  if (!drained.ok) return drained;
-  const controller = nodes.find(isControllerNode);
-  const spared =
-    controller === undefined
-      ? drained
-      : await retryWhileClusterRecovers(run, (retry) => checkControllerCanStopNow(run, controller, retry));
-  return spared.ok ? renewLease() : spared;
+  };
+  return onAll({ quorumRetry: { retryForMs: RECOVERY_TIMEOUT_MS }, work: reboot });
 }

@@ -37,17 +37,19 @@ export function planUpgradePhases(
   const batches = planWorkerBatches(workers, cluster, options);
   const isBatched = batches.length < workers.length;
   const inTurn = [...controllers, ...notInService, ...(isBatched ? [] : workers)];
+  const rebooting = options.isStageOnly ? [] : controllers.filter(isControllerNode);
   const phases: readonly UpgradePhase[] = [
     {
       kind: "one-at-a-time",
       nodes: inTurn,
       steps: nodes.length === 1 ? [] : [`one at a time: ${describe(inTurn)}`],
-      stops: cluster === undefined || options.isStageOnly ? [] : controllers.filter(isControllerNode),
+      stops: options.isClusterIgnored ? "quorum-waived" : rebooting,
       isFollowed: isBatched,
     },
     ...(isBatched ? batches : []).map((batch) => ({
       kind: "batch" as const,
       nodes: batch,
+      stops: [],
       steps: [`${batch.length === 1 ? "alone" : "together"}: ${describe(batch)}`],
     })),
   ];

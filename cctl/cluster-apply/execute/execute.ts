@@ -14,7 +14,6 @@ import { executeNodeUpdates } from "../discover/labels.ts";
 import { listStayingControllers } from "../plan/lint.ts";
 import type { ApplyPhase, ClusterPlan, MachinePhase, RollBackPhase } from "../model.ts";
 import { executeMoves, executeReboots } from "./move-machines.ts";
-import { restartsControllerOnRollback } from "../plan/plan.ts";
 import { drainMachines, removeMembers, resetMachines } from "./remove-machines.ts";
 import type { ApplySession } from "../session.ts";
 
@@ -67,7 +66,6 @@ async function rollBackInterruptedChanges(run: Run, { nodes }: RollBackPhase): P
   const failures = await forEachNode(run, nodes, {
     last: "vip-holder",
     batchSize: MAX_CONCURRENT_NODES,
-    stopsController: restartsControllerOnRollback,
     async work(node) {
       run.report(node.label, "rolling back the unconfirmed change");
       const rollback = rollBackPendingChange(run.context, { client: node.client, id: node.pending?.id ?? "" });

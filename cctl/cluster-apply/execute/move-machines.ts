@@ -10,7 +10,6 @@ import { failuresToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import type { Run } from "../../engine/run.ts";
 import type { MachinePhase, MovePhase, MovingMachine, PlannedMachine } from "../model.ts";
-import { interruptsController } from "../plan/move.ts";
 import { usesCni } from "../../../k0s/pod-network.ts";
 import type { ApplySession } from "../session.ts";
 
@@ -26,7 +25,6 @@ export async function executeMoves(
 ): Promise<Result<void, AppError>> {
   const moved = new Set<string>();
   const failures = await forEachNode(run, nodes, {
-    stopsController: interruptsController,
     quorumRetry: QUORUM_RETRY,
     async work(node) {
       const { kind, to = node.move.place.host } = node.move;
@@ -77,7 +75,6 @@ export async function executeReboots(
   { nodes }: MachinePhase<"reboot-moved">,
 ): Promise<Result<void, AppError>> {
   const failures = await forEachNode(run, nodes, {
-    stopsController: () => true,
     quorumRetry: QUORUM_RETRY,
     async work(node) {
       run.report(node.label, "rebooting");

@@ -93,7 +93,7 @@ export function lintGrowth(snapshot: ClusterSnapshot): readonly Finding[] {
 
 export function backUpBeforeGrowth(snapshot: ClusterSnapshot): ApplyPhase {
   const nodes = listGrowingControllers(snapshot);
-  return { kind: "backup", nodes, steps: [`back up ${formatLabels(nodes)} to the current directory`] };
+  return { kind: "backup", nodes, stops: [], steps: [`back up ${formatLabels(nodes)} to the current directory`] };
 }
 
 /** Returns true if the machine switches to the new endpoint, which its own dry run may be too early or too late to show. */

@@ -21,5 +21,5 @@ export function updateKubernetesNodes({ machines }: ClusterSnapshot): ApplyPhase
     ...(restoring.length === 0 ? [] : [`restore the labels and taints of ${formatLabels(restoring)}`]),
     ...[...groups].map(([changes, group]) => `through a controller, on ${formatLabels(group)}: ${changes}`),
   ];
-  return { kind: "update-nodes", nodes: [...new Set([...restoring, ...tainted])], steps };
+  return { kind: "update-nodes", nodes: [...new Set([...restoring, ...tainted])], steps, stops: [] };
 }

@@ -56,6 +56,7 @@ export function openFirewalls(snapshot: ClusterSnapshot): ApplyPhase {
     kind: "rolling-change",
     subject: "firewall for the move",
     nodes,
+    stops: [],
     steps: [`let the new address through the firewall on ${formatLabels(nodes)}`],
     batchSize: snapshot.request.parallel ?? MAX_CONCURRENT_NODES,
     confirmWithin: snapshot.request.confirmWithin,
@@ -73,7 +74,7 @@ function renderMoveDocument(snapshot: ClusterSnapshot, one: PlannedMachine): str
 }
 
 /** Returns true if the move takes a working controller away for a while. */
-export const interruptsController = (one: MovingMachine): boolean =>
+const interruptsController = (one: MovingMachine): boolean =>
   runsControlPlane(one) && !one.move.isStopped && one.move.kind !== "unconfirmed";
 
 export function moveMachines(snapshot: ClusterSnapshot): ApplyPhase {

@@ -61,7 +61,7 @@ const isEtcdMember = ({ member }: Departure): boolean => member?.isController ==
 function removeDeadMembers({ departures }: ClusterSnapshot): ApplyPhase {
   const nodes = departures.filter(({ isDown, member }) => isDown && member !== undefined);
   const steps = [`remove ${formatLabels(nodes)} from the cluster, without a drain`];
-  return { kind: "remove-members", nodes, steps, repairsControlPlane: nodes.some(isEtcdMember) };
+  return { kind: "remove-members", nodes, stops: [], steps, repairsControlPlane: nodes.some(isEtcdMember) };
 }
 
 function rollBackInterruptedChanges({ machines, departures }: ClusterSnapshot): ApplyPhase {
@@ -73,7 +73,7 @@ function rollBackInterruptedChanges({ machines, departures }: ClusterSnapshot): 
   return { kind: "roll-back", nodes, steps, stops: nodes.filter(restartsControllerOnRollback) };
 }
 
-export const restartsControllerOnRollback = ({ pending }: NodeSnapshot): boolean =>
+const restartsControllerOnRollback = ({ pending }: NodeSnapshot): boolean =>
   pending?.steps.some(({ id, state }) => id === "apply:restart:k0scontroller" && state === "done") === true;
 
 /** Returns true if the machine's pods can end, and have another node to go to. */
@@ -86,23 +86,23 @@ export function canDrain({ members, departures }: ClusterSnapshot, { isDown, mem
 
 function drainLeavingMachines(snapshot: ClusterSnapshot): ApplyPhase {
   const nodes = snapshot.departures.filter((one) => canDrain(snapshot, one));
-  return { kind: "drain", nodes, steps: [`drain ${formatOneAtATime(nodes)}`] };
+  return { kind: "drain", nodes, stops: [], steps: [`drain ${formatOneAtATime(nodes)}`] };
 }
 
 /** Each controller checks for itself that etcd keeps its quorum without it. */
 function resetLeavingMachines({ departures }: ClusterSnapshot): ApplyPhase {
   const nodes = departures.filter(({ reset }) => reset !== undefined);
-  return { kind: "reset", nodes, steps: [`reset ${formatOneAtATime(nodes)}`] };
+  return { kind: "reset", nodes, stops: "checked-by-node", steps: [`reset ${formatOneAtATime(nodes)}`] };
 }
 
 function removeResetMembers({ departures }: ClusterSnapshot): ApplyPhase {
   const nodes = departures.filter(({ isDown }) => !isDown);
-  return { kind: "remove-members", nodes, steps: [`remove ${formatLabels(nodes)} from the cluster`] };
+  return { kind: "remove-members", nodes, stops: [], steps: [`remove ${formatLabels(nodes)} from the cluster`] };
 }
 
 function storeSecrets({ machines }: ClusterSnapshot): ApplyPhase {
   const nodes = machines.filter(({ status, secrets }) => status.bootstrapped && Object.keys(secrets).length > 0);
-  return { kind: "store-secrets", nodes, steps: [`store the missing secrets on ${formatLabels(nodes)}`] };
+  return { kind: "store-secrets", nodes, stops: [], steps: [`store the missing secrets on ${formatLabels(nodes)}`] };
 }
 
 function toNodeChanges(
@@ -194,7 +194,7 @@ function joinNewMachines({ machines, founder }: ClusterSnapshot): ApplyPhase {
   ];
   // A controller that has its document may already count as a member, and comes up only if its join goes on.
   const addsController = controllers.length > 0 && controllers.every(({ current }) => current === undefined);
-  return { kind: "join", nodes, steps, addsController };
+  return { kind: "join", nodes, stops: [], steps, addsController };
 }
 
 const formatOneAtATime = (nodes: Parameters<typeof formatLabels>[0]): string =>

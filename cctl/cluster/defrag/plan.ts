@@ -39,5 +39,5 @@ export function planDefrag(controllers: readonly EtcdNode[]): Result<DefragPhase
     ...nodes.map(({ label, member }) => `compact and defragment ${label}: ${describeDatastoreSize(member.datastore)}`),
     hasAlarm ? "clear the NOSPACE alarm and test a write" : "test a write",
   ];
-  return ok({ kind: "defrag", steps, nodes });
+  return ok({ kind: "defrag", steps, nodes, stops: "checked-by-node" });
 }

@@ -15,10 +15,7 @@ export const isShuttingDown = ({ status }: RunningMachine): boolean => status.op
 export const listPowerOffGroups = ({ phases }: ShutdownPlan): readonly (readonly RunningMachine[])[] =>
   phases.filter(({ kind }) => kind === "power-off").map(({ nodes }) => nodes);
 
-/**
- * The cluster's state is unknown once etcd has lost its quorum, which must not keep the last machines running. No phase
- * has `stops`, because a shutdown gives up the quorum on purpose.
- */
+/** The cluster's state is unknown once etcd has lost its quorum, which must not keep the last machines running. */
 export function planClusterShutdown(
   clusterName: string,
   machines: readonly SurveyedMachine[],
@@ -41,10 +38,17 @@ function planPhases(running: readonly RunningMachine[], leader: string | undefin
   const others = running.filter((machine) => !isClusterController(machine));
   const groups = [others, ...controllers.map((controller) => [controller])].filter((group) => group.length > 0);
   if (groups.length === 0) return [];
+  const stops = "quorum-waived";
   return [
-    { kind: "release-volumes", nodes: groups.flat(), steps: ["pods that use volumes stop first, on all machines"] },
-    ...groups.map((nodes, at) => ({
-      kind: "power-off" as const,
+    {
+      kind: "release-volumes",
+      nodes: groups.flat(),
+      stops,
+      steps: ["pods that use volumes stop first, on all machines"],
+    },
+    ...groups.map((nodes, at): ShutdownPhase => ({
+      kind: "power-off",
+      stops,
       nodes,
       steps: [`${at + 1}. ${nodes.map((machine) => describeMachine(machine, leader)).join(", ")}`],
     })),
