@@ -30,7 +30,7 @@ import { planCluster } from "./plan/plan.ts";
 import type { SecretSources } from "./discover/secrets.ts";
 import type { ApplySession } from "./session.ts";
 import { takeClusterSnapshot } from "./discover/snapshot.ts";
-import { verifyMachines, warnAboutUnhealthyMachines } from "./execute/verify.ts";
+import { verifyDryRun, verifyMachines } from "./execute/verify.ts";
 
 export interface ApplyOptions extends SecretSources {
   /** The cluster file's path, as the operator typed it. */
@@ -81,7 +81,8 @@ async function planAndApply(
     return fail("refused", `the plan was refused${refusing.length === 0 ? "" : ` by ${formatLabels(refusing)}`}`);
   }
   if (options.isDryRun) {
-    warnAboutUnhealthyMachines(session, plan);
+    const matches = verifyDryRun(session, plan);
+    if (!matches.ok) return matches;
     if (!hasWork) print(formatResult(plan, "planned") + formatLeftAlone(plan));
     printJson(hasWork ? "planned" : "unchanged");
     return ok(cctlExitCodes.done);

@@ -20,6 +20,8 @@ export interface AddonReport {
   readonly problem?: string;
   /** What keeps a pending or failing add-on from becoming ready, such as a Service without an address. */
   readonly waitingFor?: readonly string[];
+  /** Set if an upgrade has failed, and is not tried again until the add-on changes in the document. */
+  readonly paused?: true;
 }
 
 /** An uninstall normally takes seconds, or a minute if its objects are slow to delete. */

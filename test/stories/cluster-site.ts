@@ -5,6 +5,7 @@ import { parseDocument } from "../../config/load.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { realRandom } from "../../lib/host/random.ts";
+import { createAddonWatcher } from "../../supervisor/watches/addon-watch.ts";
 import { fakeGrantStore } from "../support/fake-grant-store.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { fakeKube } from "../support/fake-k0s/kube.ts";
@@ -36,6 +37,24 @@ const createCluster = () => ({
 const renderKubeletConfig = (authority: string): string => `
 clusters: [{ cluster: { server: "https://10.0.0.1:6443", certificate-authority-data: ${btoa(authority)} } }]
 users: [{ user: { client-certificate: /kubelet.pem, client-key: /kubelet.pem } }]`;
+
+/** Story nodes run no watches, so the add-on watch polls whenever the status is read. */
+function reportAddons({ machine: host, state, services: { status } }: StoryNode): void {
+  const watcher = createAddonWatcher({
+    host,
+    state,
+    isController: () => true,
+    memoryPath: "/run/addons.json",
+    emit() {},
+  });
+  const read = status.recent;
+  const recent: typeof status.recent = async () => {
+    if (state.baseline.get()?.document.text.includes("addons") === true) await watcher.round();
+    const addons = watcher.addons();
+    return { ...(await read()), ...(addons && { addons }) };
+  };
+  Object.assign(status, { recent });
+}
 
 export type ClusterSite = ReturnType<typeof createClusterSite>;
 
@@ -119,6 +138,7 @@ export function createClusterSite() {
     }
     if (instrumented.has(node)) return;
     instrumented.add(node);
+    reportAddons(node);
     const http = machine.http;
     // A reset asks each etcd peer whether it is alive.
     const askPeer: typeof http = async (request) => {

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { NodeAnswer } from "../../../api/wire.ts";
 import type { Document } from "../../../config/document.ts";
-import { listUnfinishedAddons, evaluateMachineHealth } from "./health.ts";
+import { canRunPods, evaluateAddons, evaluateMachineHealth } from "./health.ts";
 
 const statusWith = (failed: readonly string[], more: object = {}) =>
   ({
@@ -18,7 +18,7 @@ function fails(now: NodeAnswer, before: NodeAnswer, { cni = "kuberouter", skip =
 
 test.each([
   ["array data", false, true],
-  ["add-on metallb", false, true],
+  ["add-on metallb", true, true],
   ["etcd member c3", false, true],
   ["disk S6PNNJ0X", false, false],
   ["clock", false, false],
@@ -43,14 +43,30 @@ test("a skipped controller and a CNI that is yet to be installed do not fail the
   expect(fails(statusWith(["node"]), statusWith([]), { cni: "custom" })).toBe(false);
 });
 
-test("an add-on is unfinished until the node reports it as released", () => {
-  const document = { k0s: { patch: {} }, addons: ["a", "b", "c"].map((name) => ({ name })) } as unknown as Document;
-  const addons = [
-    { name: "a", state: "released" },
-    { name: "b", state: "pending", waitingFor: ["its image"] },
-  ];
-  expect(listUnfinishedAddons(statusWith([], { addons }), document)).toEqual([
-    "add-on b is pending: its image",
-    "add-on c is pending",
-  ]);
+function evaluateAddon(report: object | undefined, { version = "2.0.0", runsPods = true } = {}) {
+  const document = { k0s: { patch: {} }, addons: [{ name: "web", version }] } as unknown as Document;
+  const status = statusWith([], report && { addons: [{ name: "web", ...report }] });
+  return evaluateAddons({ status, document }, runsPods);
+}
+
+test.each([
+  [undefined, "add-on web has not been checked", false],
+  [{ state: "pending" }, "add-on web is not installed", false],
+  [{ state: "pending", waitingFor: ["its image"] }, "add-on web is pending: its image", false],
+  [{ state: "released", version: "1.0.0" }, "add-on web is at version 1.0.0, but the file has 2.0.0", true],
+  [{ state: "failing", version: "2.0.0" }, "add-on web is failing", true],
+  [{ state: "failing", problem: "no such kind" }, "add-on web: no such kind", true],
+])("the report %j fails the run with %p, and also if no pod can run: %p", (report, text, failsWithoutPods) => {
+  const found = [expect.stringContaining(text)];
+  expect(evaluateAddon(report).problems).toEqual(found);
+  expect(evaluateAddon(report, { runsPods: false })[failsWithoutPods ? "problems" : "warnings"]).toEqual(found);
+});
+
+test.each(["2.0.0", "v2.0.0", "2.0", ">=1.0.0", ""])("a release of v2.0.0+b1 matches the version %p", (version) => {
+  expect(evaluateAddon({ state: "released", version: "v2.0.0+b1" }, { version }).problems).toEqual([]);
+});
+
+test.each([true, false])("a cluster with its own CNI runs pods if a node is Ready: %p", (ok) => {
+  const document = { role: "single", network: { cni: "custom" }, k0s: {} } as Document;
+  expect(canRunPods([{ document, status: statusWith([], { kubernetes: { nodeReady: ok } }) }])).toBe(ok);
 });
