@@ -173,7 +173,7 @@ async function findSkipReason(
   return {
     message:
       "if its VRRP password differed from the other controllers', this controller would hold the virtual IP at the same time as another",
-    hint: "set the password on all controllers with `cctl cluster password N1 N2 N3 --file FILE`, or restore the old password in the file",
+    hint: "set the password on all controllers with `cctl cluster vrrp-password N1 N2 N3 --file FILE`, or restore the old password in the file",
   };
 }
 

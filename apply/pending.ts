@@ -104,7 +104,7 @@ export function secretChangedReason(field: string, file: string): ConfigReason {
   const isOverlay = field.startsWith("wireguard");
   const what = isOverlay
     ? "the overlay keeps its old key until you apply with --confirm-within"
-    : "k0s keeps its old password until the next apply (with several controllers, use `cctl cluster password`)";
+    : "k0s keeps its old password until the next apply (with several controllers, use `cctl cluster vrrp-password`)";
   return {
     code: "secret-changed",
     message: `${field}: the secret in ${file} differs from the one in use; ${what}`,

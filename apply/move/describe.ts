@@ -18,7 +18,7 @@ export function describeAddressMove(document: Document, move: AddressMove): read
     ...(addresses.unicastSourceIp === undefined || document.ha.unicastPeers.length === 0
       ? []
       : [
-          `two controllers may hold the virtual IP until the others have ${to} in ha.unicastPeers (\`cctl cluster peers\`)`,
+          `two controllers may hold the virtual IP until the others have ${to} in ha.unicastPeers (\`cctl cluster vrrp-peers\`)`,
         ]),
     ...(move.needsReboot !== true
       ? []

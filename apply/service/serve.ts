@@ -287,7 +287,7 @@ async function checkControllerCoordination(
     ? `this node is one of several controllers (${found.value.members.join(", ")})`
     : `this node may be one of several controllers (failed to list them: ${found.error.message})`;
   if (isVrrpPasswordChange) {
-    const error = `${situation}; if its VRRP password differed from theirs, two controllers would hold the virtual IP at once: set it on all of them with \`cctl cluster password N1 N2 N3 --file FILE\``;
+    const error = `${situation}; if its VRRP password differed from theirs, two controllers would hold the virtual IP at once: set it on all of them with \`cctl cluster vrrp-password N1 N2 N3 --file FILE\``;
     return applyRefusal(409, "coordinated", error);
   }
   const error = `${situation}; the k0s leader applies its own add-ons and manifests, so a change on only one controller is lost at the next leader election; apply it to all of them with \`cctl apply N1 N2 N3 --file FILE\``;

@@ -9,7 +9,7 @@ const NODE_PLACEHOLDER = /(?<!that controller \(`)\b(cctl (?:--dir FOLDER )?(?:[
 /** These commands always refer to the node that suggests them, and need its name to run. */
 const COMMAND_WITHOUT_NODE = /`(cctl (?:services|operations|disks|events|diff|retry))`/g;
 
-/** Nodes suggest the released names of commands, which every cctl knows. This cctl shows the names that its help has. */
+/** Older nodes suggest the former names of commands. This cctl shows the names that its help has. */
 const CURRENT_COMMAND_NAMES: ReadonlyMap<string, string> = new Map([
   ["cluster peers", "cluster vrrp-peers"],
   ["cluster password", "cluster vrrp-password"],

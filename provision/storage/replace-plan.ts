@@ -92,7 +92,7 @@ export function planArrayDiskReplacement(input: DiskReplacementInput): DiskRepla
   if (!found.ok) {
     const { code, message, details, hint } = found.error;
     return refused({
-      ...errorFinding(code, "new", message, hint ?? "cctl disks lists every disk"),
+      ...errorFinding(code, "new", message, hint ?? "`cctl disk list NODE` shows every disk"),
       ...(details === undefined ? {} : { details }),
     });
   }

@@ -28,19 +28,19 @@ async function play(typed: readonly string[], { hasTpm2 = true, hasApi = true } 
   return { host, output: output(), ran };
 }
 
-test("says why the node is locked, and names cctl unlock only if the node serves it", async () => {
+test("says why the node is locked, and names cctl luks unlock-system only if the node serves it", async () => {
   const { output } = await play([]);
   expect(output).toContain("Corium: this node is locked\r\nname: n1\r\nreason: the firmware has changed\r\n");
-  expect(output).toContain("cctl unlock ADDRESS");
+  expect(output).toContain("cctl luks unlock-system ADDRESS");
   expect((await play([], { hasApi: false })).output).not.toContain("cctl");
 });
 
 test.each([
   ["10.0.0.5", ["eno1 2001:db8::5/64", "eno1 10.0.0.5/24"]],
   ["ADDRESS", ["eno1 10.0.0.5/24", "eno2 10.1.0.5/24"]],
-])("suggests cctl unlock %s, and never the name, which another site may use too", (operand, addresses) => {
+])("suggests cctl luks unlock-system %s, and never the name, which another site may use too", (operand, addresses) => {
   const lines = renderLockedMenu({ name: "n1", reason: "", addresses, hasUnlockApi: true, hasTpm2: true });
-  expect(lines).toContain(`unlock it here, or run: cctl unlock ${operand}`);
+  expect(lines).toContain(`unlock it here, or run: cctl luks unlock-system ${operand}`);
 });
 
 test("unlocks, binds to the TPM after consent, and resumes the boot without showing the key", async () => {

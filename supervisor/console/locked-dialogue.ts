@@ -64,7 +64,7 @@ export function renderLockedMenu(view: LockedNodeView): readonly string[] {
     ...formatForTerminal([
       ...addresses.map((address) => `address: ${address}`),
       view.hasUnlockApi
-        ? `unlock it here, or run: cctl unlock ${suggestAddress(view)}`
+        ? `unlock it here, or run: cctl luks unlock-system ${suggestAddress(view)}`
         : "it can be unlocked only at this console",
       "  u  unlock: enter the recovery key",
       "  x  erase the node; needs no key",

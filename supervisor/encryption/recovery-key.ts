@@ -63,6 +63,6 @@ export async function chooseInstallRecoveryKey(
   if (text.error.code !== "ENOENT") return text;
   if (listRecipients(document).length > 0) return withEncryptedCopy(generateRecoveryKey(host.random), document);
   return fail("no-recovery-key", "an encrypted system needs a recovery key, but nobody would receive one", {
-    hint: "run `cctl recovery-key NODE`, which saves a key on your computer; or install at the console, which shows one; or add the key that `cctl backup key` prints to backup.recipients (a worker also needs backup.volumes)",
+    hint: "run `cctl luks recovery-system NODE`, which saves a key on your computer; or install at the console, which shows one; or add the key that `cctl backup key` prints to backup.recipients (a worker also needs backup.volumes)",
   });
 }

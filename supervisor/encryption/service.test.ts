@@ -43,7 +43,9 @@ test("an exposed key and a refusing TPM are reported with their commands, and wa
   const encryption = startService(await createUnlockedNode(), "network");
   const { health } = await createTestStatusService(state, { encryption }).node();
   expect(health.verdict).toBe("degraded");
-  expect(health.checks.find(({ name }) => name === "encryption")?.message).toMatch(/cctl recovery-key.*cctl unlock/);
+  expect(health.checks.find(({ name }) => name === "encryption")?.message).toMatch(
+    /cctl luks recovery-system.*cctl luks unlock-system/,
+  );
   await encryption.warnAboutProblems();
   await encryption.warnAboutProblems();
   expect(state.events.last(10).filter(({ kind }) => kind === "encryption")).toHaveLength(2);

@@ -99,7 +99,7 @@ export function checkDisksUnchanged(planned: readonly PlannedDisk[], inventory: 
     "disk-changed",
     `disk ${changed.description} has changed, disappeared or become unreadable since it was inspected`,
     {
-      hint: "this step wrote nothing; check the disk with `cctl disks`, then run `cctl retry`",
+      hint: "this step wrote nothing; check the disk with `cctl disk list NODE`, then run `cctl retry`",
     },
   );
 }

@@ -140,7 +140,7 @@ test("writes no disk if nobody would receive the key, and names the three ways t
   const { services, done, log } = createLiveSystem(DOCUMENT);
   expect(await runBootstrap(services)).toBe(1);
   expect(done).toEqual([]);
-  expect(log.join()).toMatch(/cctl recovery-key NODE.*console.*backup\.recipients/);
+  expect(log.join()).toMatch(/cctl luks recovery-system NODE.*console.*backup\.recipients/);
 });
 
 const TPM_ONLY = { "/sys/class/tpm/tpm0/tpm_version_major": "2\n" };

@@ -150,7 +150,7 @@ describe("certificate expiry", () => {
   });
 
   test.each([
-    ["operator-ca", "cctl ca rotate NODE"],
+    ["operator-ca", "cctl pki rotate-ca NODE"],
     ["cluster-ca", "cctl cluster init"],
   ] as const)("warns a year before the %s expires, and names the next step", (kind, command) => {
     const expiry: CertificateExpiry = { name: "ca", kind, notBeforeMs: 0, notAfterMs: CREATED_MS };

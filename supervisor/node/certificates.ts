@@ -17,7 +17,7 @@ export const RENEW_KUBELET_HINT = "run `cctl pki renew-kubelet NODE`, which keep
 export const CERTIFICATE_RENEWAL_HINTS: Readonly<Record<CertificateKind, string>> = {
   api: "clients pin this certificate and ignore its expiry date",
   "operator-ca":
-    "replace it before then with `cctl --dir NEW pki init` and `cctl ca rotate NODE --to NEW`; once it has expired, you must pin a new operator CA at the node's console",
+    "replace it before then with `cctl --dir NEW pki init` and `cctl pki rotate-ca NODE --to NEW`; once it has expired, you must pin a new operator CA at the node's console",
   k0s: "k0s renews it at startup: run `cctl restart NODE k0scontroller`",
   "cluster-ca":
     "k0s never renews it, and a restore keeps it: create a new cluster with `cctl cluster init`, and move the workloads there before it expires",

@@ -11,7 +11,7 @@ export const formatMovedDiskBlockReason = ({ recorded, found }: DiskMoveBetweenM
   `k0s and the overlay are blocked: this disk last ran in machine ${recorded} and is now in machine ${found}`;
 
 export const MOVED_OR_CLONED_DISK_HINT =
-  "if the node was moved here and runs nowhere else, run `cctl confirm-move NODE`; if this is a clone, run `cctl reset NODE --clone` to make it a new node; or press b on the console for either";
+  "run `cctl nodes confirm-hardware NODE` if the node was moved here and runs nowhere else; if this is a clone, run `cctl reset NODE --clone` to make it a new node; or press b on the console for either";
 
 export const movedOrClonedDiskError = (change: DiskMoveBetweenMachines): AppError => ({
   code: "other-board",

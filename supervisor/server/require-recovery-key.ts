@@ -5,7 +5,7 @@ import type { ApiServices } from "./services.ts";
 /** A header that cannot be read does not block the request. The node's health reports it. */
 export async function refuseIfRecoveryKeyMissing(
   { encryption }: Pick<ApiServices, "encryption">,
-  hint = "run `cctl recovery-key NODE`, then try again",
+  hint = "run `cctl luks recovery-system NODE`, then try again",
 ): Promise<ErrorResponse | undefined> {
   const recoveryKey = await encryption?.recoveryKeyState();
   if (recoveryKey?.ok !== true || recoveryKey.value !== "missing") return undefined;

@@ -66,7 +66,7 @@ export async function findSlotDevices({
   );
   if (bootA === undefined || bootB === undefined || rootA === undefined || rootB === undefined) {
     return fail("no-slot", "some partitions of slots A and B were not found on the system disk", {
-      hint: "run `cctl disks` to inspect the disks",
+      hint: "run `cctl disk list NODE` to inspect the disks",
     });
   }
   return ok({ A: { root: rootA, boot: bootA }, B: { root: rootB, boot: bootB } });

@@ -81,7 +81,7 @@ test("health names both options (moved or clone), and so does a console without 
   expect(await createTestStatusService(state, { host, diskMove }).health(true)).toMatchObject({
     status: "degraded",
     verdict: "unhealthy",
-    problems: [expect.stringMatching(/^board: .*27e9a4b0.*cctl confirm-move.*--clone/)],
+    problems: [expect.stringMatching(/^board: .*27e9a4b0.*cctl nodes confirm-hardware.*--clone/)],
   });
   const none = async () => [];
   const view = await collectConsoleView({
@@ -92,7 +92,9 @@ test("health names both options (moved or clone), and so does a console without 
     addresses: none,
     events: none,
   });
-  expect(renderStatusScreen(view).join("\n")).toMatch(/board: .*cctl confirm-move.*--clone.*keys: b moved or clone/s);
+  expect(renderStatusScreen(view).join("\n")).toMatch(
+    /board: .*cctl nodes confirm-hardware.*--clone.*keys: b moved or clone/s,
+  );
 });
 
 test.each([

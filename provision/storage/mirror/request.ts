@@ -38,7 +38,7 @@ export function planSystemDiskReplaceRequest(input: SystemDiskReplaceRequestInpu
   if (survivor === undefined) return { findings: [arrayLostFinding], steps: [] };
   const found = resolveDiskRef(request.new.startsWith("/") ? request.new : { serial: request.new }, inventory);
   if (!found.ok) {
-    const { code, message, details, hint = "cctl disks lists every disk" } = found.error;
+    const { code, message, details, hint = "`cctl disk list NODE` shows every disk" } = found.error;
     return { findings: [{ ...errorFinding(code, "new", message, hint), ...(details && { details }) }], steps: [] };
   }
   const replacement = found.value;

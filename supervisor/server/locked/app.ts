@@ -26,7 +26,7 @@ export interface LockedNode {
 
 const unlockRequestSchema = z.strictObject({ recoveryKey: z.string(), bindToTpm: z.boolean() });
 
-const LOCKED_RESPONSE = problem(503, "this node is locked; run `cctl unlock NODE`", { reason: "locked" });
+const LOCKED_RESPONSE = problem(503, "this node is locked; run `cctl luks unlock-system NODE`", { reason: "locked" });
 const BUSY_RESPONSE = problem(409, "another unlock request is in progress; try again when it has finished", {
   reason: "busy",
 });

@@ -91,7 +91,7 @@ describe("an encrypted node without a recovery key", () => {
       expect((await api.call("POST", "/v1/config?dryRun=true", { json })).status).toBe(200);
       expect(await api.call("POST", "/v1/config", { json })).toMatchObject({
         status: 409,
-        json: { reason: "recovery-key-missing", error: expect.stringContaining("cctl recovery-key NODE") },
+        json: { reason: "recovery-key-missing", error: expect.stringContaining("cctl luks recovery-system NODE") },
       });
       expect(api.fake.paths("/etc/corium")).toEqual([]);
       await putKey(api, newKey);

@@ -73,7 +73,7 @@ async function holdKey(
   if (isTaken?.ok === false) return problem(503, formatErrorForResponse(isTaken.error), { reason: "not-written" });
   if (isTaken?.value === true) {
     const error =
-      "this machine already holds another recovery key for its installation; let its sender finish, or discard that key with `cctl recovery-key NODE --replace-held`";
+      "this machine already holds another recovery key for its installation; let its sender finish, or discard that key with `cctl luks recovery-system NODE --replace-held`";
     return problem(409, error, { reason: "recovery-key-held" });
   }
   const held = await holdRecoveryKey(services, key);
@@ -100,7 +100,7 @@ async function enrollKey(
     const isRepeated = current.value.recoveryKeyDigest === digestRecoveryKey(key);
     if (!isRepeated && !parseEntityTags(ifMatch).includes(recoveryKeyEtag(current.value))) {
       const error =
-        "the node got another recovery key in the meantime, and keeps it; get a copy from whoever set it, or replace it with `cctl recovery-key NODE`";
+        "the node got another recovery key in the meantime, and keeps it; get a copy from whoever set it, or replace it with `cctl luks recovery-system NODE`";
       return problem(412, error, { reason: "changed-in-between" });
     }
   }

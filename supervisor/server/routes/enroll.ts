@@ -195,7 +195,7 @@ async function claimNode(
   const refusedSecrets = refuseInvalidSecrets(body.secrets);
   if (refusedSecrets !== undefined) return refusedSecrets;
   if (body.document !== undefined || Object.keys(body.secrets ?? {}).length > 0) {
-    const hint = "claim it without them, run `cctl recovery-key NODE`, then send them with `cctl apply`";
+    const hint = "claim it without them, run `cctl luks recovery-system NODE`, then send them with `cctl apply`";
     const noRecoveryKey = await refuseIfRecoveryKeyMissing(services, hint);
     if (noRecoveryKey !== undefined) return noRecoveryKey;
   }
