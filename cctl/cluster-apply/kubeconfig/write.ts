@@ -9,7 +9,7 @@ import { EMERGENCY_KEY, formatFallbackWarning } from "../../output/kubeconfig-gr
 import { escapeControlChars } from "../../output/printable.ts";
 import { type KubeconfigLogin, decodeBase64, findKubeconfigLogin, isEmergencyKey } from "./credentials.ts";
 import { discardKubeconfig, findKubeconfigSource, type IssuedKubeconfig, issueKubeconfig } from "./source.ts";
-import { withProbesAtReachedAddresses } from "./tunnel.ts";
+import { probeAtReachedAddresses } from "./tunnel.ts";
 import { type ClusterPlan, isController } from "../model.ts";
 import type { ApplySession } from "../session.ts";
 
@@ -47,7 +47,7 @@ export async function writeKubeconfig(
   plan: ClusterPlan,
   path: string,
 ): Promise<Result<unknown, AppError>> {
-  const context = withProbesAtReachedAddresses(session, plan);
+  const { context } = session;
   const { files, io, clock } = context;
   const read = await files.readText(path);
   if (!read.ok && read.error.code !== "ENOENT") return read;
@@ -62,7 +62,7 @@ export async function writeKubeconfig(
   // A file that plainly works needs no new grant, so a run that changes nothing writes nothing to the cluster.
   const own = listed && findOwn(listed.authority);
   const isCandidate = own?.status === "usable" && own.credentials !== undefined && !bypassesEndpoint(own.route, plan);
-  if (listed !== undefined && isCandidate && (await createProbe(context, listed.authority)(own)).ok) {
+  if (listed !== undefined && isCandidate && (await createProbe(session, plan, listed.authority)(own)).ok) {
     if (isEmergencyKey(own))
       io.err(`cctl: note: ${path} is ${EMERGENCY_KEY}; to get one that can, remove it and run the command again\n`);
     return ok(undefined);
@@ -71,7 +71,7 @@ export async function writeKubeconfig(
   const issued = await retry(context, () => issueKubeconfig(context, source.value), isKubernetesUp);
   if (!issued.ok) return issued;
   const file = { path, existing, own: findOwn(issued.value.authority) };
-  const result = await keepOrReplaceFile(context, plan, file, issued.value);
+  const result = await keepOrReplaceFile(session, plan, file, issued.value);
   const saved = await files.readText(path);
   const isUnused = saved.ok ? saved.value !== issued.value.kubeconfig : saved.error.code === "ENOENT";
   if (isUnused) await discardKubeconfig(issued.value);
@@ -84,24 +84,28 @@ const retry = <T>({ clock, io }: CctlContext, attempt: () => Promise<T>, isDone:
   pollUntil(clock, { ...RETRY, signal: io.signal }, attempt, isDone);
 
 const createProbe =
-  (context: CctlContext, authority: string, fallback?: KubeconfigLogin): Probe =>
+  (session: ApplySession, plan: ClusterPlan, authority: string, fallback?: KubeconfigLogin): Probe =>
   ({ route, credentials = fallback?.credentials }) =>
-    context.probeApiServer({
+    probeAtReachedAddresses(
+      session,
+      plan,
+    )({
       ...route,
       ...credentials,
       authority: decodeBase64(authority),
       timeoutMs: PROBE_TIMEOUT_MS,
-      signal: context.io.signal,
+      signal: session.context.io.signal,
     });
 
 async function keepOrReplaceFile(
-  context: CctlContext,
+  session: ApplySession,
   plan: ClusterPlan,
   { path, existing, own }: KubeconfigFile,
   issued: IssuedKubeconfig,
 ): Promise<Result<unknown, AppError>> {
+  const { context } = session;
   const { io } = context;
-  const probe = createProbe(context, issued.authority, issued.login);
+  const probe = createProbe(session, plan, issued.authority, issued.login);
   if (own?.status !== "usable") {
     const written = await replaceFile(context, path, existing, issued, UNUSABLE_REASONS[own?.status ?? "missing"]);
     if (!written.ok) return written;
