@@ -36,6 +36,7 @@ export interface ApplyOptions extends SecretSources {
   /** The cluster file's path, as the operator typed it. */
   readonly file: string;
   readonly kubeconfig: string | undefined;
+  readonly skipsKubeconfig: boolean;
   readonly isDryRun: boolean;
 }
 
@@ -103,8 +104,11 @@ async function planAndApply(
 
   // The kubeconfig is written even if a machine is unhealthy, because it helps to find the cause.
   const verified = await verifyMachines(session, plan);
-  const kubeconfig = options.kubeconfig ?? `${session.record.localName()}.kubeconfig`;
-  const written = context.io.signal.aborted ? verified : await writeKubeconfig(session, plan, kubeconfig);
+  const kubeconfig = options.skipsKubeconfig
+    ? undefined
+    : (options.kubeconfig ?? `${session.record.localName()}.kubeconfig`);
+  const written =
+    context.io.signal.aborted || kubeconfig === undefined ? verified : await writeKubeconfig(session, plan, kubeconfig);
   if (!verified.ok) return verified;
   if (!written.ok) return written;
   const outcome = changes.isEmpty() ? "unchanged" : "applied";
@@ -159,5 +163,6 @@ function confirmPlan(
   return requireUserConfirmation(context, question, "this plan was not applied");
 }
 
-const formatNextSteps = ({ file }: ApplyOptions, kubeconfig: string): string =>
-  `Next:\n  cctl status -f ${shellQuote(file)}\n  kubectl --kubeconfig ${shellQuote(kubeconfig)} get nodes\n`;
+const formatNextSteps = ({ file }: ApplyOptions, kubeconfig: string | undefined): string =>
+  `Next:\n  cctl status -f ${shellQuote(file)}\n` +
+  (kubeconfig === undefined ? "" : `  kubectl --kubeconfig ${shellQuote(kubeconfig)} get nodes\n`);

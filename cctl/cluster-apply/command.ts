@@ -38,6 +38,7 @@ export const clusterApplyCommand: CctlCommand = {
     { name: "interface", value: "NAME", help: "Serve the network boot on this interface only" },
     pcr7ConsentFlag,
     { name: "kubeconfig", value: "FILE", help: "Write the kubeconfig here (default: CLUSTER.kubeconfig)" },
+    { name: "no-kubeconfig", help: "Do not issue, write or test a kubeconfig" },
     { name: "timeout", value: "DURATION", help: "Wait this long for machines (default 1m; 30m with --netboot)" },
     { ...secretFlagSpec, help: "Send FILE to the machines that need the secret NAME (repeatable)" },
     ...REQUEST_FLAGS,
@@ -117,6 +118,8 @@ async function readOptions(context: CctlContext, args: ParsedArguments): Promise
   const { flags } = args;
   const file = flags.get("file") ?? "";
   const kubeconfig = flags.get("kubeconfig");
+  if (kubeconfig !== undefined && flags.has("no-kubeconfig"))
+    return fail("usage", "--kubeconfig cannot be combined with --no-kubeconfig");
   const writable =
     kubeconfig === undefined ? ok(undefined) : await requireParentDirectory(context, kubeconfig, "--kubeconfig");
   if (!writable.ok) return writable;
@@ -125,6 +128,7 @@ async function readOptions(context: CctlContext, args: ParsedArguments): Promise
   return ok({
     file,
     kubeconfig,
+    skipsKubeconfig: flags.has("no-kubeconfig"),
     isDryRun: flags.has("dry-run"),
     explicit: explicit.value,
     directory: file === "-" ? undefined : dirname(file),

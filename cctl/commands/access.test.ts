@@ -73,18 +73,15 @@ describe("kubeconfig --user", () => {
     expect([(await cctl(`kubeconfig n1 ${flags}`)).status, sentRequests()]).toEqual([2, []]);
   });
 
-  test("falls back to the emergency key of an older node, and says so", async () => {
-    const { cctl } = await enrollController();
-    const { out, err } = await cctl("kubeconfig n1 --user ann --lifetime 365d --output json");
-    expect(JSON.parse(out)).toMatchObject({ kubeconfig: CONFIG });
-    expect(err).toMatch(/older release.*emergency key/);
-  });
-
-  test.each(["--role view", "--lifetime 8h"])("does not fall back to more than %s allows", async (flags) => {
-    const { cctl } = await enrollController();
-    const { status, out } = await cctl(`kubeconfig n1 --user bob ${flags}`);
-    expect([status, out, sentRequests()]).toEqual([1, "", ["GET /v1/kubeconfigs"]]);
-  });
+  test.each(["--output json", "--role view", "--lifetime 8h"])(
+    "never gets an older node's emergency key (%s)",
+    async (flags) => {
+      const { cctl } = await enrollController();
+      const { status, out, err } = await cctl(`kubeconfig n1 --user bob ${flags}`);
+      expect([status, out, sentRequests()]).toEqual([1, "", [expect.stringMatching(/^POST \/v1\/kubeconfigs /)]]);
+      expect(err).toContain("older release");
+    },
+  );
 });
 
 describe("standard output", () => {

@@ -15,8 +15,7 @@ import type { CctlContext } from "../cli/context.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
 import { isUnknownRoute } from "../client/too-old.ts";
 import { findTunnelInUse, buildTunnelKubeconfig } from "../nodes/tunnel.ts";
-import { EMERGENCY_KEY, formatFallbackWarning } from "../output/kubeconfig-grants.ts";
-import { escapeControlChars } from "../output/printable.ts";
+import { EMERGENCY_KEY, describeGrant } from "../output/kubeconfig-grants.ts";
 import { readCertificateLedger } from "../store/revocation-ledger.ts";
 
 type GrantOptions = Required<Pick<IssueKubeconfigBody, "user" | "role" | "lifetimeSeconds">>;
@@ -49,7 +48,9 @@ export async function requestKubeconfig(
   grant: GrantOptions | undefined,
   server: string | undefined,
 ): Promise<KubeconfigResult> {
-  const response = await requestFromNode(context, client, grant, server);
+  const response = await (grant
+    ? issueGrant(context, client, grant, server)
+    : fetchEmergencyKey(context, client, server));
   if (!response.ok || server !== undefined) return response;
   const status = await client.get("/v1/node");
   const host = status.ok ? findTunnelInUse(status.value.json, client.pin.address) : undefined;
@@ -58,29 +59,15 @@ export async function requestKubeconfig(
   return ok({ ...response.value, json, body: JSON.stringify(json) });
 }
 
-async function requestFromNode(
-  context: CctlContext,
+async function fetchEmergencyKey(
+  { io }: CctlContext,
   client: NodeClient,
-  grant: GrantOptions | undefined,
   server: string | undefined,
 ): Promise<KubeconfigResult> {
-  const fetchEmergencyKey = async (notice: string): Promise<KubeconfigResult> => {
-    const query: QueryString = server === undefined ? "" : `?server=${encodeURIComponent(server)}`;
-    const response = await client.get(`/v1/kubeconfig${query}`);
-    if (response.ok) context.io.err(notice);
-    return response;
-  };
-  if (grant === undefined)
-    return fetchEmergencyKey(`cctl: note: this is ${EMERGENCY_KEY}; for daily use, pass --user NAME\n`);
-  // An older node's refusal of the POST would end up in JSON output, so a quiet request finds out first.
-  const listed = await client.get("/v1/kubeconfigs");
-  if (listed.ok) return issueGrant(context, client, grant, server);
-  if (!isUnknownRoute(listed.error)) return listed;
-  if (grant.role === "admin" && grant.lifetimeSeconds === MAX_KUBECONFIG_LIFETIME_SECONDS)
-    return fetchEmergencyKey(formatFallbackWarning(client.label));
-  return fail("too-old", `${client.label} runs an older release that cannot limit a kubeconfig's role or lifetime`, {
-    hint: `upgrade the node; until then, \`cctl kubeconfig ${client.name}\` gets ${EMERGENCY_KEY}`,
-  });
+  const query: QueryString = server === undefined ? "" : `?server=${encodeURIComponent(server)}`;
+  const response = await client.get(`/v1/kubeconfig${query}`);
+  if (response.ok) io.err(`cctl: note: this is ${EMERGENCY_KEY}; for daily use, pass --user NAME\n`);
+  return response;
 }
 
 async function issueGrant(
@@ -100,8 +87,9 @@ async function issueGrant(
     certificates,
     ...(server !== undefined && { server }),
   });
-  if (!issued.ok) return issued;
-  const { id, user, role, expiresAt } = issued.value.json.grant;
-  io.err(`${escapeControlChars(`kubeconfig ${id} gives ${user} the ${role} role until ${expiresAt}`)}\n`);
-  return issued;
+  if (issued.ok) io.err(`${describeGrant(issued.value.json.grant)}\n`);
+  if (issued.ok || !isUnknownRoute(issued.error)) return issued;
+  return fail("too-old", `${client.label} runs an older release that cannot issue a kubeconfig to a user`, {
+    hint: `upgrade the node; until then, \`cctl kubeconfig ${client.name}\` gets ${EMERGENCY_KEY}`,
+  });
 }

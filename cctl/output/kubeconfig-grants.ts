@@ -10,6 +10,9 @@ export const REVOCATION_LIMIT_NOTE =
 export const formatFallbackWarning = (node: string): string =>
   `cctl: warning: ${escapeControlChars(node)} runs an older release without revocable kubeconfigs, so this one is ${EMERGENCY_KEY}\n`;
 
+export const describeGrant = ({ id, user, role, expiresAt }: KubeconfigGrant): string =>
+  escapeControlChars(`kubeconfig ${id} gives ${user} the ${role} role until ${expiresAt}`);
+
 export const formatGrantTable = (grants: readonly KubeconfigGrant[]): string =>
   formatAlignedTable(
     ["ID", "USER", "ROLE", "ISSUED BY", "EXPIRES", "STATE"],

@@ -13,6 +13,7 @@ import { type ClusterSite, createClusterSite, KUBECONFIG } from "./cluster-site.
 setDefaultTimeout(180_000);
 
 const PATH = "shop.kubeconfig";
+const STORED_PATH = `/home/ann/.corium/kubeconfigs/${PATH}`;
 const DAY_MS = 86_400_000;
 const withCertificate = (pem: string): string =>
   KUBECONFIG.replace("client-key-data", `client-certificate-data: ${btoa(pem)}, $&`);
@@ -145,4 +146,40 @@ test("cluster apply keeps a file with the emergency key, and says what it is", a
   site.operator.put(PATH, own);
   expect((await site.apply()).err).toContain(`${PATH} is the cluster's emergency key`);
   expect([site.operator.text(PATH), grants.records]).toEqual([own, []]);
+});
+
+test("cluster apply in a fresh directory reuses the stored grant while it is valid for this cluster", async () => {
+  const applyElsewhere: ClusterSite["apply"] = (...args) => (site.operator.drop(PATH), site.apply(...args));
+  const ISSUED = /issued a new key in shop\.kubeconfig: kubeconfig \w+ gives .* the admin role until/;
+  expect((await site.apply()).err).toMatch(ISSUED);
+  const [first, records] = [site.operator.text(PATH), grants.records];
+  expect(site.operator.node(STORED_PATH)?.mode).toBe(0o600);
+  expect(await applyElsewhere()).toMatchObject({ status: 0, err: expect.not.stringMatching(ISSUED) });
+  expect([site.operator.text(PATH), grants.records]).toEqual([first, records]);
+  const failed = await applyElsewhere("--yes", { probeApiServer: async () => fail("unreachable", "refused") });
+  expect([failed.status, site.operator.text(PATH), grants.records]).toEqual([1, first, records]);
+
+  const expiresAt = new Date(site.operator.clock.nowMs() + 9 * DAY_MS).toISOString();
+  const spoilers = {
+    revoked: () => (grants.records = []),
+    expiring: () => (grants.records = grants.records.map((grant) => ({ ...grant, expiresAt }))),
+    foreign: () =>
+      site.operator.put(STORED_PATH, site.operator.text(PATH)?.replace("authority-data: ", "$&AAAA") ?? ""),
+  };
+  for (const [name, spoil] of Object.entries(spoilers)) {
+    spoil();
+    expect([name, (await applyElsewhere()).err]).toEqual([name, expect.stringMatching(ISSUED)]);
+    expect(site.operator.text(STORED_PATH)).toBe(site.operator.text(PATH));
+  }
+});
+
+test("cluster apply --no-kubeconfig issues and writes nothing", async () => {
+  const { status, all } = await site.apply("--yes --no-kubeconfig");
+  expect([status, all.includes("kubectl"), site.operator.text(PATH), grants.records]).toEqual([
+    0,
+    false,
+    undefined,
+    [],
+  ]);
+  expect((await site.apply("--no-kubeconfig --kubeconfig other")).status).toBe(2);
 });

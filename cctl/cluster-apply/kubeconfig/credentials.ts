@@ -80,9 +80,17 @@ function checkUser(user: unknown, nowMs: number, grants: readonly KubeconfigGran
   const [certificate] = parsePemCertificates(decodeBase64(data));
   if (certificate === undefined) return "missing";
   if (certificate.validToMs < nowMs) return "expired";
-  const name = readSubject(decodeBase64(data)).find((field) => field.startsWith(`CN=${GRANT_SUBJECT_PREFIX}`));
-  if (name === undefined || grants === undefined) return "usable";
-  return grants.some(({ id, state }) => name.endsWith(`:${id}`) && state === "valid") ? "usable" : "revoked";
+  if (grants === undefined || readGrantName(decodeBase64(data)) === undefined) return "usable";
+  return findValidGrant(decodeBase64(data), grants) === undefined ? "revoked" : "usable";
+}
+
+const readGrantName = (pem: string): string | undefined =>
+  readSubject(pem).find((field) => field.startsWith(`CN=${GRANT_SUBJECT_PREFIX}`));
+
+/** Returns the grant behind a client certificate, unless it has expired or was revoked. */
+export function findValidGrant(pem: string, grants: readonly KubeconfigGrant[]): KubeconfigGrant | undefined {
+  const name = readGrantName(pem);
+  return grants.find(({ id, state }) => name?.endsWith(`:${id}`) === true && state === "valid");
 }
 
 /** Returns the fields of a certificate's subject, such as `CN=admin`. */

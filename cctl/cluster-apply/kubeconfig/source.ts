@@ -1,5 +1,9 @@
 /** Gets a kubeconfig from the cluster's controllers: a revocable one, or the emergency key from an older release. */
-import { type KubeconfigGrantsAnswer, MAX_KUBECONFIG_LIFETIME_SECONDS } from "../../../api/kubeconfigs.ts";
+import {
+  type KubeconfigGrant,
+  type KubeconfigGrantsAnswer,
+  MAX_KUBECONFIG_LIFETIME_SECONDS,
+} from "../../../api/kubeconfigs.ts";
 import type { KubeconfigAnswer } from "../../../api/wire.ts";
 import { findDocumentHubAddress } from "../../../config/cluster/hub.ts";
 import { getMachineEndpoint } from "../../../config/cluster/model.ts";
@@ -35,7 +39,7 @@ export interface IssuedKubeconfig extends KubeconfigAnswer {
   readonly login: KubeconfigLogin;
   readonly client: NodeClient;
   /** Absent for the emergency key. */
-  readonly grant?: { readonly id: string };
+  readonly grant?: KubeconfigGrant;
 }
 
 const NO_CONTROLLER = appError("not-in-service", "no controller is in service");

@@ -5,10 +5,12 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import type { CctlContext } from "../../cli/context.ts";
-import { EMERGENCY_KEY, formatFallbackWarning } from "../../output/kubeconfig-grants.ts";
+import { EMERGENCY_KEY, describeGrant, formatFallbackWarning } from "../../output/kubeconfig-grants.ts";
 import { escapeControlChars } from "../../output/printable.ts";
+import { createProgressLine } from "../../shell/follow.ts";
 import { type KubeconfigLogin, decodeBase64, findKubeconfigLogin, isEmergencyKey } from "./credentials.ts";
 import { discardKubeconfig, findKubeconfigSource, type IssuedKubeconfig, issueKubeconfig } from "./source.ts";
+import { readStoredKubeconfig, storeKubeconfig } from "./stored.ts";
 import { probeAtReachedAddresses } from "./tunnel.ts";
 import { type ClusterPlan, isController } from "../model.ts";
 import type { ApplySession } from "../session.ts";
@@ -59,29 +61,51 @@ export async function writeKubeconfig(
   const findOwn = (authority: string): KubeconfigLogin | undefined =>
     findKubeconfigLogin(existing ?? "", authority, clock.nowMs(), listed?.grants);
 
+  const isWorking = async (login: KubeconfigLogin): Promise<boolean> =>
+    listed !== undefined &&
+    login.status === "usable" &&
+    login.credentials !== undefined &&
+    !bypassesEndpoint(login.route, plan) &&
+    (await createProbe(session, plan, listed.authority)(login)).ok;
+
   // A file that plainly works needs no new grant, so a run that changes nothing writes nothing to the cluster.
   const own = listed && findOwn(listed.authority);
-  const isCandidate = own?.status === "usable" && own.credentials !== undefined && !bypassesEndpoint(own.route, plan);
-  if (listed !== undefined && isCandidate && (await createProbe(session, plan, listed.authority)(own)).ok) {
+  if (own !== undefined && (await isWorking(own))) {
     if (isEmergencyKey(own))
       io.err(`cctl: note: ${path} is ${EMERGENCY_KEY}; to get one that can, remove it and run the command again\n`);
     return ok(undefined);
   }
 
+  const offer = (candidate: IssuedKubeconfig): Promise<Result<unknown, AppError>> =>
+    keepOrReplaceFile(session, plan, { path, existing, own: findOwn(candidate.authority) }, candidate);
+  const stored = await readStoredKubeconfig(session, source.value);
+  if (stored !== undefined && (await isWorking(stored.login))) return offer(stored);
+
   const issued = await retry(context, () => issueKubeconfig(context, source.value), isKubernetesUp);
   if (!issued.ok) return issued;
-  const file = { path, existing, own: findOwn(issued.value.authority) };
-  const result = await keepOrReplaceFile(session, plan, file, issued.value);
+  const { kubeconfig, login, grant } = issued.value;
+  // If the new key fares no better at the same address, every failing run would otherwise leave another one behind.
+  const isNoBetter = stored?.server === login.route.server && !(await isWorking(login));
+  const result = await offer(isNoBetter ? stored : issued.value);
   const saved = await files.readText(path);
-  const isUnused = saved.ok ? saved.value !== issued.value.kubeconfig : saved.error.code === "ENOENT";
+  const isUnused = saved.ok ? saved.value !== kubeconfig : saved.error.code === "ENOENT";
   if (isUnused) await discardKubeconfig(issued.value);
+  else if (grant !== undefined) {
+    io.err(`cctl: note: issued a new key in ${path}: ${describeGrant(grant)}; to get none, pass --no-kubeconfig\n`);
+    await storeKubeconfig(session, kubeconfig);
+  }
   return result;
 }
 
 const isKubernetesUp = (result: Result<unknown, AppError>): boolean => result.ok || result.error.code !== "kubernetes";
 
-const retry = <T>({ clock, io }: CctlContext, attempt: () => Promise<T>, isDone: (result: T) => boolean): Promise<T> =>
-  pollUntil(clock, { ...RETRY, signal: io.signal }, attempt, isDone);
+function retry<T>(context: CctlContext, attempt: () => Promise<T>, isDone: (result: T) => boolean): Promise<T> {
+  const show = createProgressLine(context);
+  return pollUntil(context.clock, { ...RETRY, signal: context.io.signal }, attempt, (result) => {
+    if (!isDone(result)) show("waiting for the Kubernetes API, to check the kubeconfig");
+    return isDone(result);
+  }).finally(() => show(undefined));
+}
 
 const createProbe =
   (session: ApplySession, plan: ClusterPlan, authority: string, fallback?: KubeconfigLogin): Probe =>
