@@ -24,7 +24,8 @@ function accept(path: string): ScriptedResponse {
   if (path === "/v1/operations") return { body: { operations: [] } };
   if (path === "/v1/kubeconfigs") return { body: { grants: [] } };
   if (path.startsWith("/v1/operations/op1")) return { body: `${JSON.stringify(operation)}\n` };
-  return { body: { hostname: "n1", steps: [], warnings: [], former: [], backup: {}, operation: "op1" } };
+  const lists = { steps: [], warnings: [], former: [], lost: [], kept: [], erased: [], left: [], skipped: [] };
+  return { body: { ...lists, hostname: "n1", backup: {}, operation: "op1" } };
 }
 
 async function runInFormat(peer: ScriptedNode, line: string, format: string): Promise<CctlResult> {
@@ -84,5 +85,5 @@ test("no command tells JSON from YAML itself, so both formats get the same data"
     const source = await Bun.file(`${import.meta.dir}/${file}`).text();
     if (/[!=]== "(json|yaml)"|escapeControlCharsInJson\(/.test(source)) files.push(file);
   }
-  expect(files.toSorted()).toEqual(["cli/command-line.ts", "client/print-response.ts", "output/printable.ts"]);
+  expect(files.toSorted()).toEqual(["cli/command-line.ts", "output/printable.ts", "shell/print-response.ts"]);
 });

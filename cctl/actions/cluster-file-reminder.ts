@@ -59,9 +59,8 @@ async function readDocuments(
   context: CctlContext,
   nodes: readonly ManagedNode[],
 ): Promise<ReadonlyMap<ManagedNode, DocumentData>> {
-  const quiet = { ...context, io: { ...context.io, out: () => undefined, err: () => undefined } };
   const documents = await mapConcurrently(nodes, async (node) => {
-    const response = await getWithDeadline(quiet, node.pin.address, "/v1/config");
+    const response = await getWithDeadline(context, node.pin.address, "/v1/config");
     const tree = response.ok ? readTree(response.value.json.document) : undefined;
     return tree?.kind === "map" ? [[node, toPlainValue(tree) as DocumentData] as const] : [];
   });

@@ -4,15 +4,16 @@ import type { ApplyAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type Operation, isOperationFinished } from "../../api/records.ts";
-import { printResponse, printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type NodeClient, createNodeClient } from "../client/client.ts";
+import type { NodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { isYesReply } from "../shell/fingerprint.ts";
 import { type NodeApiWriteOutcome, operationToResult, sendConfirmWithProgress } from "../shell/follow.ts";
 import { reportLostContact } from "../shell/lost-contact.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { reconnectTimeoutMs, reconnectIntervalMs } from "../client/read-stream.ts";
+import { type ChangeOutcome, changeNode, printOutcome, withoutQuestion } from "../shell/change.ts";
+import { describeResponse } from "../shell/outcome.ts";
+import { askYesNo } from "../shell/confirmation-prompt.ts";
 
 export const confirmAndCancelCommands: readonly CctlCommand[] = [
   {
@@ -21,7 +22,10 @@ export const confirmAndCancelCommands: readonly CctlCommand[] = [
     summary: "Keep an applied change that is awaiting confirmation",
     example: "cctl confirm node1",
     flags: [],
-    run: confirm,
+    run: changeNode(async (client, args, context) => {
+      const pending = await findPendingChange(client, args);
+      return pending.ok ? withoutQuestion(() => confirmPendingChange(context, pending.value)) : pending;
+    }),
   },
   {
     words: ["cancel"],
@@ -29,7 +33,17 @@ export const confirmAndCancelCommands: readonly CctlCommand[] = [
     summary: "Roll back an applied change that is awaiting confirmation",
     example: "cctl cancel node1",
     flags: [],
-    run: cancel,
+    run: changeNode(async (client, args) => {
+      const pending = await findPendingChange(client, args);
+      if (!pending.ok) return pending;
+      const question = `Roll back operation ${pending.value.id} on ${client.label}`;
+      return ok({
+        text: "",
+        question,
+        ifDeclined: "nothing was done",
+        execute: () => rollBackPendingChange(pending.value),
+      });
+    }),
   },
 ];
 
@@ -50,18 +64,16 @@ async function findPendingOperationId(client: NodeClient): Promise<Result<string
 }
 
 async function findPendingChange(
-  context: CctlContext,
+  client: NodeClient,
   { positionals }: ParsedArguments,
 ): Promise<Result<PendingChange, AppError>> {
   const [node = "", operationId] = positionals;
-  const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
-  if (operationId !== undefined) return ok({ client: client.value, id: operationId });
-  const pending = await findPendingOperationId(client.value);
+  if (operationId !== undefined) return ok({ client, id: operationId });
+  const pending = await findPendingOperationId(client);
   if (!pending.ok) return pending;
-  if (pending.value !== undefined) return ok({ client: client.value, id: pending.value });
+  if (pending.value !== undefined) return ok({ client, id: pending.value });
   const hint = `cctl operations ${node}`;
-  return fail("nothing-waits", `no change is awaiting confirmation on ${client.value.label}`, { hint });
+  return fail("nothing-waits", `no change is awaiting confirmation on ${client.label}`, { hint });
 }
 
 /**
@@ -84,11 +96,6 @@ export function pendingChangeFailure(client: NodeClient, id: string): Result<nev
   );
 }
 
-async function confirm(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const pending = await findPendingChange(context, args);
-  return pending.ok ? confirmPendingChange(context, pending.value) : pending;
-}
-
 /**
  * Confirms a pending change. Every request opens a new connection, so success proves that the node is reachable after
  * the change.
@@ -96,51 +103,23 @@ async function confirm(context: CctlContext, args: ParsedArguments): Promise<Res
 export async function confirmPendingChange(
   context: CctlContext,
   { client, id }: PendingChange,
-): Promise<Result<number, AppError>> {
+): Promise<Result<ChangeOutcome, AppError>> {
   const confirmed = await sendConfirmWithProgress(context, client, id, () => client.post(pathOf(id, "confirm"), {}));
   if (!confirmed.ok) return confirmed;
   const answer = confirmed.value;
-  if (context.output !== "text") {
-    printJsonOrYaml(context, answer ?? { operation: id });
-    return ok(cctlExitCodes.done);
-  }
   const restarted = answer?.restarted ?? [];
   const restartSummary =
     restarted.length === 0 ? "nothing restarted" : `restarted ${escapeControlChars(restarted.join(", "))}`;
-  context.io.out(`confirmed: ${restartSummary}\n`);
-  if (isApiOff(answer)) context.io.out(`the API of ${client.label} is now disabled; only its console is available\n`);
-  return ok(cctlExitCodes.done);
+  const apiNote = isApiOff(answer) ? `the API of ${client.label} is now disabled; only its console is available\n` : "";
+  return ok({ text: `confirmed: ${restartSummary}\n${apiNote}`, data: answer ?? { operation: id } });
 }
 
 const isApiOff = (answer: ApplyAnswer | undefined): boolean =>
   answer?.fields.some(({ path, new: wanted }) => path === "api.enabled" && wanted === false) === true;
 
-async function cancel(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const pending = await findPendingChange(context, args);
-  if (!pending.ok) return pending;
-  const { client, id } = pending.value;
-  if (!context.hasYesFlag) {
-    const { ask } = context.io;
-    if (ask === undefined) {
-      return fail("declined", "confirmation is required and there is no terminal; nothing was done", {
-        hint: "pass --yes to confirm",
-      });
-    }
-    if (!isYesReply(await ask(`Roll back operation ${escapeControlChars(id)} on ${client.label}? [y/N] `))) {
-      return fail("declined", "not confirmed; nothing was done");
-    }
-  }
-  return rollBackPendingChange(context, pending.value);
-}
-
-export async function rollBackPendingChange(
-  context: CctlContext,
-  { client, id }: PendingChange,
-): Promise<Result<number, AppError>> {
-  const answer = await client.post(pathOf(id, "cancel"), {});
-  if (!answer.ok) return answer;
-  printResponse(context, answer.value, () => "rolled back: the previous configuration is restored\n");
-  return ok(cctlExitCodes.done);
+export async function rollBackPendingChange({ client, id }: PendingChange): Promise<Result<ChangeOutcome, AppError>> {
+  const response = await client.post(pathOf(id, "cancel"), {});
+  return describeResponse(response, () => "rolled back: the previous configuration is restored\n");
 }
 
 /**
@@ -179,11 +158,11 @@ export async function promptToKeepChange(
       hint,
     });
   }
-  if (isYesReply(await ask(`${client.label} responds over a new connection. Keep the change? [y/N] `))) {
-    return confirmPendingChange(context, pending);
+  if (await askYesNo(context, `${client.label} responds over a new connection. Keep the change`)) {
+    return printOutcome(context, await confirmPendingChange(context, pending));
   }
   if (context.io.signal.aborted) return interruptedError;
-  const rolledBack = await rollBackPendingChange(context, pending);
+  const rolledBack = await printOutcome(context, await rollBackPendingChange(pending));
   return rolledBack.ok ? fail("declined", "the change was not confirmed and has been rolled back") : rolledBack;
 }
 

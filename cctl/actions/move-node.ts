@@ -43,10 +43,11 @@ const OLD_RELEASE_REFUSAL = /rejoin it at the new address|skipQuorumCheck/;
 export async function planNodeMove(client: NodeClient, body: ApplyBody): Promise<Result<ApplyAnswer, AppError>> {
   const planned = await client.post("/v1/config?dryRun=true", body);
   if (planned.ok) return ok(planned.value.json);
-  const { message, details = [] } = planned.error;
+  const { message, details = [], refusal } = planned.error;
   if (!OLD_RELEASE_REFUSAL.test([message, ...details].join("\n"))) return planned;
   return fail("cannot-move", `${client.name} runs a release that cannot move a controller with peers or a virtual IP`, {
     hint: `upgrade it while it has its old address: cctl upgrade ${client.name} BUNDLE`,
+    ...(refusal && { refusal }),
   });
 }
 

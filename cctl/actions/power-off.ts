@@ -39,11 +39,10 @@ export async function waitUntilNodeIsSilent(
   { name, label }: Pick<NodeClient, "name" | "label">,
 ): Promise<Result<void, AppError>> {
   const { signal } = context.io;
-  const quiet = { ...context, io: { ...context.io, out: () => undefined, err: () => undefined } };
   let silentProbes = 0;
   const wait = { intervalMs: PROBE_INTERVAL_MS, timeoutMs: POWER_OFF_TIMEOUT_MS, signal };
   const isSilent = await pollUntil(context.clock, wait, async () => {
-    const response = await getWithDeadline(quiet, name, "/v1/health", { tcpTimeoutMs: PROBE_TCP_TIMEOUT_MS });
+    const response = await getWithDeadline(context, name, "/v1/health", { tcpTimeoutMs: PROBE_TCP_TIMEOUT_MS });
     silentProbes = !response.ok && response.error.code === "unreachable" ? silentProbes + 1 : 0;
     return silentProbes >= SILENT_PROBES;
   });

@@ -37,6 +37,7 @@ export function explainResetRefusal(error: AppError, client: NodeClient): AppErr
   if (!isUnknownBodyField(error, "keepClaim")) return error;
   return appError("too-old", `${client.label} runs an older release that cannot keep its claim through a reset`, {
     hint: `upgrade it first: cctl upgrade ${client.name} BUNDLE`,
+    ...(error.refusal && { refusal: error.refusal }),
   });
 }
 

@@ -18,9 +18,10 @@ import type { ErrorBody } from "../../api/wire.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { DocumentFile } from "../cli/document-file.ts";
-import { isYesReply } from "../shell/fingerprint.ts";
 import { readUserText } from "../store/user-text.ts";
 import { selectChartFilesToSend } from "../cli/chart-files.ts";
+import { askYesNo } from "../shell/confirmation-prompt.ts";
+import { isUnknownBodyField } from "../client/too-old.ts";
 
 export type SecretsByName = Readonly<Record<string, string>>;
 
@@ -168,8 +169,7 @@ export async function collectSecretsNextToDocument(
       );
       return ok({});
     }
-    if (!isYesReply(await io.ask(`The document needs ${pathList}, found next to it. Send to the node? [y/N] `)))
-      return ok({});
+    if (!(await askYesNo(context, `The document needs ${pathList}, found next to it. Send to the node`))) return ok({});
   }
   const secrets: Record<string, string> = {};
   for (const name of found) {
@@ -203,6 +203,6 @@ export const secretsUnsupportedError = (nodeLabel: string): AppError =>
  * unchanged.
  */
 export const explainIfSecretsUnsupported = (error: AppError, nodeLabel: string): AppError =>
-  error.code === "invalid-body" && (error.details ?? []).some((line) => line.includes('unrecognized key: "secrets"'))
-    ? secretsUnsupportedError(nodeLabel)
+  isUnknownBodyField(error, "secrets")
+    ? { ...secretsUnsupportedError(nodeLabel), ...(error.refusal && { refusal: error.refusal }) }
     : error;

@@ -16,8 +16,8 @@ import { BACKUP_KEY_FLAG, readBackupKey } from "../cli/backup-key.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
 import { explainTooOld } from "../client/too-old.ts";
+import { confirmPlan } from "../shell/change.ts";
 
 export const VOLUME_DATA_FLAG: FlagSpec = {
   name: "volume-data",
@@ -63,8 +63,9 @@ async function confirmOtherClusters(
 ): Promise<Result<void, AppError>> {
   const names = locked.flatMap(({ id, otherCluster }) => (otherCluster ? `${id} of cluster ${otherCluster}` : []));
   if (names.length === 0) return ok(undefined);
-  context.io.err(`this cluster has no such snapshot; it may be in ${escapeControlChars(names.join(", "))}\n`);
-  return requireUserConfirmation(context, "Give this node the passwords of those other clusters' repositories");
+  const warning = `this cluster has no such snapshot; it may be in ${escapeControlChars(names.join(", "))}\n`;
+  const question = "Give this node the passwords of those other clusters' repositories";
+  return confirmPlan(context, { text: "", warning, question });
 }
 
 /** Repeats a request until the node has all the passwords that it asks for, and returns those with the response. */

@@ -1,6 +1,7 @@
 /** Implements `cctl addon remove`, which uninstalls an add-on after showing what happens to its volumes. */
-import { dryRunAndPlanIdFlags, confirmAndRunPlan } from "../shell/confirmed-plan.ts";
+import { dryRunAndPlanIdFlags, describePlanWithId } from "../shell/plan-with-id.ts";
 import type { CctlCommand } from "../cli/context.ts";
+import { changeNode } from "../shell/change.ts";
 
 export const addonRemoveCommand: CctlCommand = {
   words: ["addon", "remove"],
@@ -12,15 +13,15 @@ export const addonRemoveCommand: CctlCommand = {
     ...others,
     addons: Array.isArray(addons) ? addons.filter(({ name }) => name !== positionals[1]) : addons,
   }),
-  async run(context, args) {
+  run: changeNode(async (client, args) => {
     const name = args.positionals[1] ?? "";
     const path = `/v1/addons/${encodeURIComponent(name)}/remove` as const;
-    return confirmAndRunPlan(context, args, {
-      requestPlan: (client) => client.post(`${path}?dryRun=true`, {}),
-      execute: (client, confirmation) => client.post(path, { confirmation }),
-      question: `Uninstall add-on ${name} through controller`,
+    return describePlanWithId(client, args, {
+      planned: await client.post(`${path}?dryRun=true`, {}),
+      start: (confirmation) => client.post(path, { confirmation }),
+      question: `Uninstall add-on ${name} through controller ${client.label}`,
       head: ({ volumes }) =>
         volumes.length === 0 ? ["no PersistentVolumeClaim carries the name of the add-on's Helm release"] : volumes,
     });
-  },
+  }),
 };

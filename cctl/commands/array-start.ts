@@ -2,14 +2,14 @@
  * Implements `cctl array start`, which starts a RAID 5 or 6 array that failed to start at boot, after showing what data
  * may be lost.
  */
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, appError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
-import { printResponse, printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { escapeControlChars } from "../output/printable.ts";
+import type { NodeClient } from "../client/client.ts";
+import type { CctlCommand } from "../cli/context.ts";
+import { formatEscapedLines } from "../output/printable.ts";
+import { type Change, changeNode } from "../shell/change.ts";
+import { describeResponse } from "../shell/outcome.ts";
 
 export const arrayStartCommand: CctlCommand = {
   words: ["array", "start"],
@@ -17,40 +17,31 @@ export const arrayStartCommand: CctlCommand = {
   summary: "Force-start a RAID 5 or 6 array that lost power while degraded",
   example: "cctl array start node1 data --dry-run",
   flags: [{ name: "dry-run", help: "Only show the array's members and what data may be lost" }],
-  run: startArray,
+  run: changeNode(planArrayStart),
 };
 
-const formatLines = (lines: readonly string[]): string => lines.map((line) => `${escapeControlChars(line)}\n`).join("");
-
-async function startArray(
-  context: CctlContext,
-  { positionals, flags }: ParsedArguments,
-): Promise<Result<number, AppError>> {
-  const [node = "", name = ""] = positionals;
-  const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
-  const stopped = await client.value.get("/v1/arrays/stopped");
+async function planArrayStart(client: NodeClient, args: ParsedArguments): Promise<Result<Change, AppError>> {
+  const [node = "", name = ""] = args.positionals;
+  const stopped = await client.get("/v1/arrays/stopped");
   if (!stopped.ok) return stopped;
   const array = stopped.value.json.arrays.find((each) => each.name === name);
   if (array === undefined) {
     const hint = `run \`cctl status ${node}\` to list the node's arrays`;
-    return fail("not-stopped", `${client.value.label} has no stopped RAID 5 or 6 array named '${name}'`, { hint });
+    return fail("not-stopped", `${client.label} has no stopped RAID 5 or 6 array named '${name}'`, { hint });
   }
-  (context.output === "text" ? context.io.out : context.io.err)(formatLines(array.explanation));
-  if (array.start === "impossible")
-    return fail("too-few-members", `cannot start array ${name}: too few usable members`);
-  if (flags.has("dry-run")) {
-    if (context.output !== "text") printJsonOrYaml(context, array);
-    return ok(cctlExitCodes.done);
-  }
-  const agreed = await requireUserConfirmation(context, `Start array ${name} on ${client.value.label}`);
-  if (!agreed.ok) return agreed;
-  const { confirmation } = array;
-  const response = await client.value.post(`/v1/arrays/${encodeURIComponent(name)}/start`, { confirmation });
-  if (!response.ok) return response;
-  const { message, next, problems } = response.value.json;
-  printResponse(context, response.value, () =>
-    formatLines([message, next, ...problems.map((text) => `warning: ${text}`)]),
-  );
-  return ok(problems.length === 0 ? cctlExitCodes.done : cctlExitCodes.failed);
+  const { explanation, start, confirmation } = array;
+  const tooFewMembers = appError("too-few-members", `cannot start array ${name}: too few usable members`);
+  return ok({
+    text: formatEscapedLines(explanation),
+    data: array,
+    error: start === "impossible" ? tooFewMembers : undefined,
+    question: `Start array ${name} on ${client.label}`,
+    execute: async () =>
+      describeResponse(
+        await client.post(`/v1/arrays/${encodeURIComponent(name)}/start`, { confirmation }),
+        ({ message, next, problems }) =>
+          formatEscapedLines([message, next, ...problems.map((text) => `warning: ${text}`)]),
+        ({ problems }) => problems.length > 0,
+      ),
+  });
 }

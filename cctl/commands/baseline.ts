@@ -2,15 +2,14 @@
  * Implements `cctl baseline adopt`, which gives a node that lost its applied-configuration record the document that was
  * last applied.
  */
-import type { AppError } from "../../lib/core/app-error.ts";
-import { fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { AdoptBaselineBody } from "../../api/wire.ts";
-import { printResponse } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
+import { runNodeChange, withoutQuestion } from "../shell/change.ts";
+import { describeResponse } from "../shell/outcome.ts";
 
 export const baselineAdoptCommand: CctlCommand = {
   words: ["baseline", "adopt"],
@@ -34,16 +33,13 @@ async function adoptBaseline(context: CctlContext, args: ParsedArguments): Promi
   if (file === undefined) return fail("usage", "baseline adopt requires --file FILE");
   const document = await readValidatedDocument(context, file, "node in service");
   if (!document.ok) return document;
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
   const body: AdoptBaselineBody = { document: document.value.text };
-  const isDryRun = args.flags.has("dry-run");
-  const response = await client.value.post(`/v1/baseline${isDryRun ? "?dryRun=true" : ""}`, body);
-  if (!response.ok) return response;
-  printResponse(context, response.value, ({ status }) =>
-    status === "planned"
-      ? "the node's files match this document\n"
-      : "baseline recorded: the node's files match this document\n",
-  );
-  return ok(cctlExitCodes.done);
+  const text = "the node's files match this document\n";
+  return runNodeChange(context, args, async (client) => {
+    const execute = async () =>
+      describeResponse(await client.post("/v1/baseline", body), () => `baseline recorded: ${text}`);
+    if (!args.flags.has("dry-run")) return withoutQuestion(execute);
+    const planned = await client.post("/v1/baseline?dryRun=true", body);
+    return planned.ok ? ok({ text, response: planned.value, question: undefined, execute }) : planned;
+  });
 }

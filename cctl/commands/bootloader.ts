@@ -1,15 +1,12 @@
 /** Implements `cctl bootloader update`, which installs a boot loader that is waiting for consent or has failed. */
 import type { BootloaderAnswer } from "../../api/upgrade.ts";
-import type { AppError } from "../../lib/core/app-error.ts";
-import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { createNodeClient } from "../client/client.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
-import { printResponse } from "../shell/print-response.ts";
+import { ok } from "../../lib/core/result.ts";
+import type { CctlCommand } from "../cli/context.ts";
 import { warnIfTunnelIsLost } from "../actions/tunnel-warning.ts";
 import { describeBootloader, listUnlockCommands } from "../output/bootloader.ts";
 import { escapeControlChars } from "../output/printable.ts";
+import { changeNode, withoutQuestion } from "../shell/change.ts";
+import { describeResponse } from "../shell/outcome.ts";
 
 const PATH = "/v1/bootloader/update";
 
@@ -19,35 +16,25 @@ export const bootloaderUpdateCommand: CctlCommand = {
   summary: "Install the running release's boot loader if the update is waiting or has failed",
   example: "cctl bootloader update node1",
   flags: [],
-  run: runBootloaderUpdateCommand,
+  run: changeNode(async (client, _, context) => {
+    const format = (bootloader: BootloaderAnswer): string => formatUpdate(bootloader, client.name);
+    // The node updates at once unless that could lock its disks.
+    const first = await client.post(PATH, {});
+    if (!first.ok || first.value.json.state !== "waiting")
+      return withoutQuestion(async () => describeResponse(first, format));
+    await warnIfTunnelIsLost(context, client, "bootloader-update");
+    return ok({
+      text: "",
+      warning: formatLockWarning(first.value.json, client.name),
+      question: `Update the boot loader of ${client.label}`,
+      execute: async () => describeResponse(await client.post(PATH, { acceptPcrChange: true }), format),
+    });
+  }),
 };
 
-async function runBootloaderUpdateCommand(
-  context: CctlContext,
-  args: ParsedArguments,
-): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
-  const { label, name } = client.value;
-  let response = await client.value.post(PATH, {});
-  if (!response.ok) return response;
-  const first = response.value.json;
-  if (first.state === "waiting") {
-    context.io.err(formatLockWarning(first, name));
-    await warnIfTunnelIsLost(context, client.value, "bootloader-update");
-    const agreed = await requireUserConfirmation(context, `Update the boot loader of ${label}`);
-    if (!agreed.ok) return agreed;
-    response = await client.value.post(PATH, { acceptPcrChange: true });
-    if (!response.ok) return response;
-  }
-  const bootloader = response.value.json;
+function formatUpdate(bootloader: BootloaderAnswer, name: string): string {
   const next = `Next: cctl reboot ${escapeControlChars(name)}, so that no unattended reboot leaves it locked\n`;
-  printResponse(
-    context,
-    response.value,
-    () => `boot loader: ${describeBootloader(bootloader)}\n${bootloader.tpmBound === undefined ? "" : next}`,
-  );
-  return ok(cctlExitCodes.done);
+  return `boot loader: ${describeBootloader(bootloader)}\n${bootloader.tpmBound === undefined ? "" : next}`;
 }
 
 const formatLockWarning = (bootloader: BootloaderAnswer, name: string): string =>

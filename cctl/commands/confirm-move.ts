@@ -3,7 +3,11 @@
  * clone.
  */
 import type { CctlCommand } from "../cli/context.ts";
-import { confirmAndPost } from "../shell/confirmed-action.ts";
+import { changeNode } from "../shell/change.ts";
+import { describeResponse } from "../shell/outcome.ts";
+import { ok } from "../../lib/core/result.ts";
+
+const SUCCESS = "moved: the new machine is recorded; the node restarts with k0s and the overlay\n";
 
 export const confirmHardwareMoveCommand: CctlCommand = {
   words: ["nodes", "confirm-hardware"],
@@ -12,11 +16,11 @@ export const confirmHardwareMoveCommand: CctlCommand = {
   summary: "Confirm that a node on new hardware is not a clone, and restart it",
   example: "cctl nodes confirm-hardware node1",
   flags: [],
-  run: async (context, args) =>
-    confirmAndPost(context, args, {
-      path: "/v1/lifecycle/moved",
-      question: (label) =>
-        `No other machine may ever run a copy of this node's disk. Restart ${label} as the original node`,
-      successMessage: "moved: the new machine is recorded; the node restarts with k0s and the overlay",
+  run: changeNode((client) =>
+    ok({
+      text: "",
+      question: `No other machine may ever run a copy of this node's disk. Restart ${client.label} as the original node`,
+      execute: async () => describeResponse(await client.post("/v1/lifecycle/moved", {}), () => SUCCESS),
     }),
+  ),
 };

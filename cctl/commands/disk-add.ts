@@ -3,9 +3,10 @@
  * each disk.
  */
 import { fail } from "../../lib/core/app-error.ts";
-import { dryRunAndPlanIdFlags, confirmAndRunPlan } from "../shell/confirmed-plan.ts";
+import { dryRunAndPlanIdFlags, describePlanWithId } from "../shell/plan-with-id.ts";
 import type { CctlCommand } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
+import { runNodeChange } from "../shell/change.ts";
 
 export const diskAddCommand: CctlCommand = {
   words: ["disk", "add"],
@@ -29,11 +30,16 @@ export const diskAddCommand: CctlCommand = {
     const document = await readValidatedDocument(context, file, "node in service");
     if (!document.ok) return document;
     const body = { document: document.value.text, ...(args.flags.has("wipe-own") ? { wipeOwn: true } : {}) };
-    return confirmAndRunPlan(context, args, {
-      requestPlan: (client) => client.post("/v1/disks/add?dryRun=true", body),
-      execute: (client, confirmation) => client.post("/v1/disks/add", { ...body, confirmation }),
-      question: "Add this storage to",
-      head: ({ warnings, disks }) => [...warnings.map(({ path, message }) => `warning: ${path}: ${message}`), ...disks],
-    });
+    return runNodeChange(context, args, async (client) =>
+      describePlanWithId(client, args, {
+        planned: await client.post("/v1/disks/add?dryRun=true", body),
+        start: (confirmation) => client.post("/v1/disks/add", { ...body, confirmation }),
+        question: `Add this storage to ${client.label}`,
+        head: ({ warnings, disks }) => [
+          ...warnings.map(({ path, message }) => `warning: ${path}: ${message}`),
+          ...disks,
+        ],
+      }),
+    );
   },
 };

@@ -2,7 +2,7 @@
  * Implements `cctl enroll`, which claims a node. The node's fingerprint is verified first, and the claim code, CA and
  * document are sent only over a connection that presents that fingerprint.
  */
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, appError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ApplyAnswer, ApplyBody, EnrollAnswer, EnrollBody } from "../../api/wire.ts";
 import { type NodeApiEndpoint, formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
@@ -19,7 +19,7 @@ import type { NodeHttpResponse } from "../../lib/client/connection.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { printResponse } from "../shell/print-response.ts";
-import { isYesReply, obtainVerifiedFingerprint } from "../shell/fingerprint.ts";
+import { obtainVerifiedFingerprint } from "../shell/fingerprint.ts";
 import { pinAndNameNode } from "../nodes/naming.ts";
 import { requestsEncryption, sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import { type PinnedNode, formatNodeNameAndAddress, stripNodeNameFromError } from "../store/pins.ts";
@@ -35,6 +35,7 @@ import {
   secretsUnsupportedError,
 } from "../actions/secrets.ts";
 import { parseJson } from "../../lib/core/json.ts";
+import { confirmPlan } from "../shell/change.ts";
 
 export const enrollCommand: CctlCommand = {
   words: ["enroll"],
@@ -178,11 +179,9 @@ async function claimWithOrBeforeDocument(
     ...(isPatchAcknowledged === true && { acknowledge: true }),
     ...(secrets !== undefined && Object.keys(secrets.all).length > 0 && { secrets: secrets.all }),
   };
-  let refusal = "";
-  // Nothing may agree to a document that the node found by itself, because the operator has given another one.
-  const io = { ...context.io, ask: undefined, out: (text: string) => void (refusal = text) };
   const send = async (isDeferred: boolean) => {
-    const claimed = await claimNode({ ...context, io, hasYesFlag: false }, isDeferred ? bare : whole);
+    // Nothing may agree to a document that the node found by itself, because the operator has given another one.
+    const claimed = await sendClaim(context, isDeferred ? bare : whole, refuseBootstrap);
     return claimed.ok ? ok({ answer: claimed.value, ...(isDeferred && { unsent }) }) : claimed;
   };
   const isEncrypted = requestsEncryption(document);
@@ -195,7 +194,6 @@ async function claimWithOrBeforeDocument(
       `cctl: warning: no recovery key was sent, because the claim had to replace a document that the node already had\n  hint: run cctl luks recovery-system ${formatNodeAddress(claim.address)}\n`,
     );
   }
-  if (!result.ok && refusal !== "") context.io.out(refusal);
   return result;
 }
 
@@ -220,6 +218,16 @@ async function sendDocumentAfterClaim(
 
 /** Sends the claim, and prompts for the claim code if `claim` has none. The caller pins the node. */
 export async function claimNode(context: CctlContext, claim: Claim): Promise<Result<NodeHttpResponse, AppError>> {
+  const code = await readClaimCode(context, claim.code);
+  return code.ok ? sendClaim(context, { ...claim, code: code.value }, (plan) => confirmBootstrap(context, plan)) : code;
+}
+
+/** `decideBootstrap` is given the node's account of a document of its own, which the claim would start. */
+async function sendClaim(
+  context: CctlContext,
+  claim: Claim,
+  decideBootstrap: (plan: string) => Promise<Result<void, AppError>>,
+): Promise<Result<NodeHttpResponse, AppError>> {
   const {
     address,
     fingerprint,
@@ -227,12 +235,9 @@ export async function claimNode(context: CctlContext, claim: Claim): Promise<Res
     secrets = { all: {}, isAskedFor: false },
     isPatchAcknowledged = false,
   } = claim;
-  const code = await readClaimCode(context, claim.code);
-  if (!code.ok) return code;
-
   const names = Object.keys(secrets.all);
   let body: EnrollBody = {
-    ...(code.value === undefined ? {} : { code: code.value }),
+    ...(claim.code === undefined ? {} : { code: claim.code }),
     operatorCA: claim.operatorCa,
     ...(document === undefined ? {} : { document }),
     ...(claim.wipesOwn === true ? { wipeOwn: true } : {}),
@@ -253,7 +258,8 @@ export async function claimNode(context: CctlContext, claim: Claim): Promise<Res
     if (!response.ok) return response;
   }
   if (response.value.status === 409 && reasonOf(response.value) === "would-bootstrap" && !isPatchAcknowledged) {
-    const confirmed = await confirmBootstrap(context, response.value);
+    const { message } = errorFromResponse("the node", response.value.status, parseJson(response.value.body));
+    const confirmed = await decideBootstrap(escapeControlChars(message));
     if (!confirmed.ok) return confirmed;
     response = await post(true);
     if (!response.ok) return response;
@@ -303,31 +309,29 @@ async function postEnrollment(
   });
 }
 
-async function confirmBootstrap(context: CctlContext, response: NodeHttpResponse): Promise<Result<void, AppError>> {
-  const { message } = errorFromResponse("the node", response.status, parseJson(response.body));
+const refuseBootstrap = async (plan: string): Promise<Result<void, AppError>> =>
+  fail("would-bootstrap", plan, { hint: "pass --yes to claim the node anyway" });
+
+async function confirmBootstrap(context: CctlContext, plan: string): Promise<Result<void, AppError>> {
   if (context.hasYesFlag) return ok(undefined);
-  if (context.io.ask === undefined) {
-    return fail("would-bootstrap", escapeControlChars(message), { hint: "pass --yes to claim the node anyway" });
-  }
-  context.io.err(`${escapeControlChars(message)}\n`);
-  const confirmed = isYesReply(await context.io.ask("Claim the node and let it set itself up as described? [y/N] "));
-  return confirmed ? ok(undefined) : fail("declined", "not confirmed; the node was not claimed");
+  if (context.io.ask === undefined) return refuseBootstrap(plan);
+  const question = "Claim the node and let it set itself up as described";
+  return confirmPlan(context, { text: "", warning: `${plan}\n`, question, ifDeclined: "the node was not claimed" });
 }
 
-/**
- * Confirms `--wipe-own`. The data loss is irreversible, so the operator must type a word instead of pressing one key.
- */
 async function confirmWipeOwn(context: CctlContext, args: ParsedArguments): Promise<Result<void, AppError>> {
   if (!args.flags.has("wipe-own") || context.hasYesFlag) return ok(undefined);
-  if (context.io.ask === undefined) {
-    return fail("declined", "--wipe-own needs confirmation and there is no terminal; nothing was sent", {
-      hint: "pass --yes to confirm",
-    });
-  }
-  const answer = await context.io.ask(
-    "Arrays, filesystems and systems that this node created will be erased. Type wipe-own to confirm: ",
-  );
-  return answer?.trim() === "wipe-own" ? ok(undefined) : fail("declined", "not confirmed; nothing was sent");
+  const noTerminal = "--wipe-own needs confirmation and there is no terminal; nothing was sent";
+  return confirmPlan(context, {
+    text: "",
+    question: "Arrays, filesystems and systems that this node created will be erased. Type wipe-own to confirm",
+    typed: {
+      word: "wipe-own",
+      given: undefined,
+      ifNoTerminal: appError("declined", noTerminal, { hint: "pass --yes to confirm" }),
+      ifDifferent: appError("declined", "not confirmed; nothing was sent"),
+    },
+  });
 }
 
 function reasonOf(response: NodeHttpResponse): unknown {

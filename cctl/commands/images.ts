@@ -6,11 +6,9 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { unusableBundleError } from "../../lib/images/check.ts";
 import type { ImageArchiveReport } from "../../lib/images/model.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
-import { printResponse, printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import type { NodeClient } from "../client/client.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { uploadWithResume, type UploadProgressCallback } from "../actions/resumable-upload.ts";
 import { formatAlignedTable } from "../output/printable.ts";
 import { MAX_UPLOAD_REQUEST_BYTES } from "../upgrade/slices.ts";
@@ -21,6 +19,9 @@ import {
   refuseOversizedBundle,
   warnAboutUnusableImages,
 } from "./images-check.ts";
+import { type ChangeOutcome, changeNode, runNodeChange, withoutQuestion } from "../shell/change.ts";
+import { describeResponse } from "../shell/outcome.ts";
+import { readNode } from "../shell/read.ts";
 
 export const imagesCommands: readonly CctlCommand[] = [
   imagesCheckCommand,
@@ -38,7 +39,11 @@ export const imagesCommands: readonly CctlCommand[] = [
     summary: "List the image bundles on a node",
     example: "cctl images list node1",
     flags: [],
-    run: list,
+    run: readNode(async (client) =>
+      describeResponse(await client.get("/v1/images"), (body) =>
+        body.bundles.length === 0 ? "no image bundles\n" : formatBundleTable(body),
+      ),
+    ),
   },
   {
     words: ["images", "remove"],
@@ -46,7 +51,16 @@ export const imagesCommands: readonly CctlCommand[] = [
     summary: "Remove the bundles with this name that the document does not list",
     example: "cctl images remove node1 apps",
     flags: [],
-    run: remove,
+    run: changeNode((client, { positionals: [, name = ""] }) =>
+      ok({
+        text: "",
+        question: `Remove the image bundle ${name} from ${client.label}`,
+        async execute() {
+          const response = await client.post(`/v1/images/${encodeURIComponent(name)}/remove`, {});
+          return describeResponse(response, (body) => `removed:\n${formatBundleTable(body)}`);
+        },
+      }),
+    ),
   },
 ];
 
@@ -61,22 +75,30 @@ const bundleNameFromPath = (path: string): string =>
     .replace(/^.*\/|(\.tar)?\.(tar|gz|tgz|zst|zstd|tzst)$/g, "")
     .replace(/[^a-z0-9]+/g, "-");
 
-async function push(context: CctlContext, { positionals, flags }: ParsedArguments): Promise<Result<number, AppError>> {
-  const [node = "", path = ""] = positionals;
-  const name = flags.get("name") ?? bundleNameFromPath(path);
+async function push(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const path = args.positionals[1] ?? "";
+  const name = args.flags.get("name") ?? bundleNameFromPath(path);
   if (!isDnsLabel(name))
     return fail("usage", `invalid bundle name '${name}'`, {
       hint: "pass --name NAME with at most 63 characters: a-z, 0-9 and hyphens",
     });
   const sized = await refuseOversizedBundle(context, path);
-  const client = sized.ok ? await createNodeClient(context, node) : sized;
-  if (!client.ok) return client;
-  const file = await checkBundleForNode(context, client.value, name, path);
-  if (!file.ok) return file;
-  const { sha256, sizeBytes } = file.value;
+  if (!sized.ok) return sized;
+  return runNodeChange(context, args, async (client) => {
+    const file = await checkBundleForNode(context, client, name, path);
+    return file.ok ? withoutQuestion(() => uploadBundle(context, client, file.value)) : file;
+  });
+}
+
+async function uploadBundle(
+  context: CctlContext,
+  client: NodeClient,
+  file: BundleFile,
+): Promise<Result<ChangeOutcome, AppError>> {
+  const { name, sha256, sizeBytes } = file;
   const last: { state?: PushAnswer["state"] } = {};
-  const sent = await uploadWithResume(context, client.value, async (onProgress) => {
-    const result = await uploadRemainder(context, client.value, file.value, onProgress);
+  const sent = await uploadWithResume(context, client, async (onProgress) => {
+    const result = await uploadRemainder(context, client, file, onProgress);
     if (result.ok) last.state = result.value;
     return result.ok ? ok(undefined) : result;
   });
@@ -86,10 +108,8 @@ async function push(context: CctlContext, { positionals, flags }: ParsedArgument
     state === "waiting"
       ? "k0s imports it once the node's document lists it under images"
       : "it is in the k0s import directory";
-  if (context.output === "text")
-    context.io.out(`${client.value.label} has the bundle ${name}; ${stateText}\nsha256: ${sha256}\n`);
-  else printJsonOrYaml(context, { name, sha256, sizeBytes, state, sentBytes: sent.value });
-  return ok(cctlExitCodes.done);
+  const text = `${client.label} has the bundle ${name}; ${stateText}\nsha256: ${sha256}\n`;
+  return ok({ text, data: { name, sha256, sizeBytes, state, sentBytes: sent.value } });
 }
 
 async function checkBundleForNode(
@@ -160,29 +180,3 @@ const formatBundleTable = ({ bundles }: ImagesAnswer): string =>
       each.isNamed ? "yes" : "no",
     ]),
   );
-
-async function list(
-  context: CctlContext,
-  { positionals: [node = ""] }: ParsedArguments,
-): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, node);
-  const response = client.ok ? await client.value.get("/v1/images") : client;
-  if (!response.ok) return response;
-  printResponse(context, response.value, (body) =>
-    body.bundles.length === 0 ? "no image bundles\n" : formatBundleTable(body),
-  );
-  return ok(cctlExitCodes.done);
-}
-
-async function remove(
-  context: CctlContext,
-  { positionals: [node = "", name = ""] }: ParsedArguments,
-): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
-  const agreed = await requireUserConfirmation(context, `Remove the image bundle ${name} from ${client.value.label}`);
-  const response = agreed.ok ? await client.value.post(`/v1/images/${encodeURIComponent(name)}/remove`, {}) : agreed;
-  if (!response.ok) return response;
-  printResponse(context, response.value, (body) => `removed:\n${formatBundleTable(body)}`);
-  return ok(cctlExitCodes.done);
-}

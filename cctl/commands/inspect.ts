@@ -1,5 +1,4 @@
 /** The simple read-only commands: `cctl health`, `cctl services` and `cctl disk list`. */
-import type { ApiPath, ResponseAt } from "../../api/requests.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { printResponse } from "../shell/print-response.ts";
@@ -8,6 +7,8 @@ import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatDiskTable, formatServiceTable } from "../output/lists.ts";
+import { describeResponse } from "../shell/outcome.ts";
+import { readNode } from "../shell/read.ts";
 
 export const inspectionCommands: readonly CctlCommand[] = [
   {
@@ -24,8 +25,9 @@ export const inspectionCommands: readonly CctlCommand[] = [
     summary: "List a node's main systemd services",
     example: "cctl services node1",
     flags: [],
-    run: (context, args) =>
-      fetchAndPrint(context, args, "/v1/services", ({ services }) => formatServiceTable(services)),
+    run: readNode(async (client) =>
+      describeResponse(await client.get("/v1/services"), ({ services }) => formatServiceTable(services)),
+    ),
   },
   {
     words: ["disk", "list"],
@@ -34,23 +36,11 @@ export const inspectionCommands: readonly CctlCommand[] = [
     summary: "List a node's disks and why each can or cannot be used",
     example: "cctl disk list node1",
     flags: [],
-    run: (context, args) => fetchAndPrint(context, args, "/v1/disks", ({ disks }) => formatDiskTable(disks)),
+    run: readNode(async (client) =>
+      describeResponse(await client.get("/v1/disks"), ({ disks }) => formatDiskTable(disks)),
+    ),
   },
 ];
-
-async function fetchAndPrint<Path extends ApiPath<"GET">>(
-  context: CctlContext,
-  args: ParsedArguments,
-  path: Path,
-  toText: (body: ResponseAt<"GET", Path>) => string,
-): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
-  const response = await client.value.get(path);
-  if (!response.ok) return response;
-  printResponse(context, response.value, toText);
-  return ok(cctlExitCodes.done);
-}
 
 /** Shows the node's verdict, or its status where its release has no verdict. */
 async function health(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {

@@ -3,12 +3,13 @@
  * are never passed in argv.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
-import { printResponse } from "../shell/print-response.ts";
+import type { Result } from "../../lib/core/result.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { escapeControlChars } from "../output/printable.ts";
+import type { NodeClient } from "../client/client.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
+import { formatEscapedLines } from "../output/printable.ts";
+import { type ChangeOutcome, changeNode, withoutQuestion } from "../shell/change.ts";
+import { describeResponse } from "../shell/outcome.ts";
 
 export const luksCommands: readonly CctlCommand[] = [
   {
@@ -17,7 +18,7 @@ export const luksCommands: readonly CctlCommand[] = [
     summary: "Create a recovery key for an encrypted volume (shown once, not stored)",
     example: "cctl luks recovery node1 secrets",
     flags: [{ name: "replace", help: "Replace the existing recovery key, which then stops working" }],
-    run: createRecoveryKey,
+    run: changeNode((client, args, context) => withoutQuestion(() => createRecoveryKey(context, client, args))),
   },
   {
     words: ["luks", "unlock"],
@@ -25,28 +26,24 @@ export const luksCommands: readonly CctlCommand[] = [
     summary: "Unlock an encrypted volume with a key from a prompt or standard input",
     example: "cctl luks unlock node1 secrets",
     flags: [],
-    run: unlockVolume,
+    run: changeNode((client, args, context) => withoutQuestion(() => unlockVolume(context, client, args))),
   },
 ];
+
+type Outcome = Promise<Result<ChangeOutcome, AppError>>;
 
 const pathOf = <Verb extends string>(args: ParsedArguments, verb: Verb): `/v1/luks/${string}/${Verb}` =>
   `/v1/luks/${encodeURIComponent(args.positionals[1] ?? "")}/${verb}`;
 
-async function createRecoveryKey(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
+async function createRecoveryKey(context: CctlContext, client: NodeClient, args: ParsedArguments): Outcome {
   const body = args.flags.has("replace") ? { replace: true } : {};
-  const response = await client.value.post(pathOf(args, "recovery"), body);
-  if (!response.ok) return response;
-  printResponse(context, response.value, ({ recoveryKey }) => `${escapeControlChars(recoveryKey)}\n`);
-  if (context.output === "text")
+  const response = await client.post(pathOf(args, "recovery"), body);
+  if (response.ok && context.output === "text")
     context.io.err("Store this key away from the machine: it unlocks the volume and cannot be shown again.\n");
-  return ok(cctlExitCodes.done);
+  return describeResponse(response, ({ recoveryKey }) => formatEscapedLines([recoveryKey]));
 }
 
-async function unlockVolume(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
+async function unlockVolume(context: CctlContext, client: NodeClient, args: ParsedArguments): Outcome {
   const name = args.positionals[1] ?? "";
   const { io } = context;
   const typed =
@@ -59,17 +56,14 @@ async function unlockVolume(context: CctlContext, args: ParsedArguments): Promis
     return fail("usage", "no passphrase or recovery key was given", {
       hint: "type it at the prompt, or pass it on standard input",
     });
-  const response = await client.value.post(pathOf(args, "unlock"), { key });
-  if (!response.ok) return response;
-  printResponse(context, response.value, ({ boundAnew, problems }) =>
-    [
-      `volume ${name} is unlocked`,
-      ...(boundAnew ? ["the TPM will unlock the volume again from the next boot"] : []),
-      ...problems.map((text) => `warning: ${escapeControlChars(text)}`),
-    ]
-      .map((line) => `${line}\n`)
-      .join(""),
+  return describeResponse(
+    await client.post(pathOf(args, "unlock"), { key }),
+    ({ boundAnew, problems }) =>
+      formatEscapedLines([
+        `volume ${name} is unlocked`,
+        ...(boundAnew ? ["the TPM will unlock the volume again from the next boot"] : []),
+        ...problems.map((text) => `warning: ${text}`),
+      ]),
+    ({ problems }) => problems.length > 0,
   );
-  const { problems } = response.value.json;
-  return ok(problems.length === 0 ? cctlExitCodes.done : cctlExitCodes.failed);
 }

@@ -7,18 +7,17 @@ import { parseIp } from "../../config/ip.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatNodeAddress, parseNodeAddress } from "../../lib/core/node-address.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
-import { printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../actions/confirm.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { DEFAULT_MOVE_TIME_LIMIT, addressAfterMove, moveNode, planNodeMove } from "../actions/move-node.ts";
 import { mapConcurrently } from "../nodes/many-nodes.ts";
 import { readClusterId } from "../nodes/same-cluster.ts";
-import { escapeControlChars } from "../output/printable.ts";
+import { formatEscapedLines } from "../output/printable.ts";
 import { formatApplyPlan } from "../output/plan.ts";
+import { runChange } from "../shell/change.ts";
 
 export const clusterMoveCommand: CctlCommand = {
   words: ["cluster", "move"],
@@ -44,10 +43,8 @@ export const clusterMoveCommand: CctlCommand = {
   run: move,
 };
 
-async function move(
-  context: CctlContext,
-  { positionals: [node = ""], flags }: ParsedArguments,
-): Promise<Result<number, AppError>> {
+async function move(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const [{ flags }, node = ""] = [args, args.positionals[0]];
   const [address, to] = [flags.get("address"), flags.get("to")];
   if (address !== undefined && parseIp(address) === undefined) {
     return fail("usage", `invalid --address '${address}': expected an IP address without a prefix length`);
@@ -73,21 +70,20 @@ async function move(
     client.value.label,
     context.paint,
   );
-  const shouldExecute = isChanged && !flags.has("dry-run");
-  if (context.output === "text") context.io.out(text);
-  else if (!shouldExecute) printJsonOrYaml(context, plan);
-  else if (!context.hasYesFlag) context.io.err(text);
-  if (!shouldExecute) return ok(cctlExitCodes.done);
-  const agreed = await requireUserConfirmation(context, `Move ${client.value.label} to ${plan.move?.to}`);
-  if (!agreed.ok) return agreed;
-  // Their refusals are expected while the node starts, and must stay out of JSON output.
-  const controllers = await findOtherControllers(context, client.value, plan);
-  const moved = await moveNode(context, { target: target.value, place, body, plan, controllers });
-  if (!moved.ok) return moved;
-  const reached = `${moved.value.name ?? "the node"} is reachable at ${formatNodeAddress(place)}`;
-  if (context.output === "text") context.io.out(`${escapeControlChars(`moved to ${plan.move?.to}; ${reached}`)}\n`);
-  else printJsonOrYaml(context, { ...plan, status: "reconciled", operation: moved.value.operation });
-  return ok(cctlExitCodes.done);
+  return runChange(context, args, {
+    text,
+    data: plan,
+    question: isChanged ? `Move ${client.value.label} to ${plan.move?.to}` : undefined,
+    async execute() {
+      if (!isChanged) return ok({ text: "", data: plan });
+      const controllers = await findOtherControllers(context, client.value, plan);
+      const moved = await moveNode(context, { target: target.value, place, body, plan, controllers });
+      if (!moved.ok) return moved;
+      const { name = "the node", operation } = moved.value;
+      const line = `moved to ${plan.move?.to}; ${name} is reachable at ${formatNodeAddress(place)}`;
+      return ok({ text: formatEscapedLines([line]), data: { ...plan, status: "reconciled", operation } });
+    },
+  });
 }
 
 async function loadDocumentText(

@@ -1,18 +1,19 @@
 /** Commands that trigger one action on a node, such as restart, reboot, cordon, drain or retry. */
-import type { BodilessPost, PathOf } from "../../api/requests.ts";
 import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
-import { printResponse, printResponseUnlessText } from "../shell/print-response.ts";
-import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { followOperation } from "../shell/follow.ts";
+import { printIfText } from "../shell/print-response.ts";
+import type { NodeClient } from "../client/client.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { POWER_OFF_CAVEAT, requestPowerOff, waitUntilNodeIsSilent } from "../actions/power-off.ts";
 import { warnIfTunnelIsLost } from "../actions/tunnel-warning.ts";
-import { escapeControlChars } from "../output/printable.ts";
+import { escapeControlChars, formatEscapedLines } from "../output/printable.ts";
 import { K0S_UNITS } from "../../k0s/paths.ts";
 import { checkUnitRestartable } from "../actions/units.ts";
+import { type Change, changeNode, runNodeChange, withoutQuestion } from "../shell/change.ts";
+import { describeResponse, describeOperation } from "../shell/outcome.ts";
+
+type Planned = Result<Change, AppError>;
 
 const nodeFlag: FlagSpec = {
   name: "node",
@@ -36,7 +37,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
     summary: "Reboot a node",
     example: "cctl reboot node1",
     flags: [],
-    run: reboot,
+    run: changeNode(planReboot),
   },
   {
     words: ["shutdown"],
@@ -44,7 +45,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
     summary: "Power off a node",
     example: "cctl shutdown node1",
     flags: [{ name: "wait", help: "Wait until the node stops responding" }],
-    run: shutDown,
+    run: changeNode(planShutdown),
   },
   {
     words: ["cordon"],
@@ -52,7 +53,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
     summary: "Mark a node as unschedulable, through a controller",
     example: "cctl cordon c1 --node w1",
     flags: [{ name: "undo", help: "Mark the node as schedulable again (same as uncordon)" }, nodeFlag],
-    run: (context, args) => cordon(context, args, args.flags.has("undo")),
+    run: changeNode((client, args) => planCordon(client, args, args.flags.has("undo"))),
   },
   {
     words: ["uncordon"],
@@ -60,7 +61,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
     summary: "Mark a node as schedulable again, through a controller",
     example: "cctl uncordon c1 --node w1",
     flags: [nodeFlag],
-    run: (context, args) => cordon(context, args, true),
+    run: changeNode((client, args) => planCordon(client, args, true)),
   },
   {
     words: ["drain"],
@@ -68,7 +69,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
     summary: "Cordon a node and evict its pods, without forcing any",
     example: "cctl drain c1 --node w1",
     flags: [nodeFlag],
-    run: drain,
+    run: changeNode(planDrain),
   },
   {
     words: ["remove-unfinished-member"],
@@ -77,7 +78,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
     summary: "Remove half-joined etcd members, through a running controller",
     example: "cctl remove-unfinished-member c1",
     flags: [],
-    run: freeMember,
+    run: changeNode(planMemberRemoval),
   },
   {
     words: ["disk", "replace"],
@@ -99,7 +100,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
     summary: "Resume a failed installation or bootstrap (default: the newest)",
     example: "cctl retry node1",
     flags: [{ name: "wipe-own", help: "Erase the node's own data, once, where its document allows wiping" }],
-    run: retry,
+    run: changeNode(planRetry),
   },
 ];
 
@@ -112,41 +113,54 @@ async function restart(context: CctlContext, args: ParsedArguments): Promise<Res
   }
   if (operand !== undefined && operand !== unit)
     return fail("usage", `restart takes only one UNIT, but got ${operand} and ${unit}`);
-  const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
+  return runNodeChange(context, args, (client) => planRestart(context, client, unit));
+}
+
+async function planRestart(context: CctlContext, client: NodeClient, unit: string): Promise<Planned> {
   // Check the unit first, so the operator is not prompted for a restart that would be refused. A script gets the node's
   // own refusal.
   const willPrompt = !context.hasYesFlag && context.io.ask !== undefined;
-  const restartable = willPrompt ? await checkUnitRestartable(client.value, unit) : ok(undefined);
+  const restartable = willPrompt ? await checkUnitRestartable(client, unit) : ok(undefined);
   if (!restartable.ok) return restartable;
-  const path = `/v1/services/${encodeURIComponent(unit)}/restart` as const;
-  const result = await confirmAndRunAction(context, client.value, path, `Restart ${unit} on`);
-  if (result.ok || context.output !== "text" || !hasErrorCode(result.error, "unknown-unit", "not-authorised"))
-    return result;
-  const check = await checkUnitRestartable(client.value, unit);
-  return check.ok || check.error.hint === undefined ? result : err({ hint: check.error.hint, ...result.error });
+  return ok({
+    text: "",
+    question: `Restart ${unit} on ${client.label}`,
+    async execute() {
+      const result = describeOperation(
+        client,
+        await client.post(`/v1/services/${encodeURIComponent(unit)}/restart`, {}),
+      );
+      if (result.ok || !hasErrorCode(result.error, "unknown-unit", "not-authorised")) return result;
+      const check = await checkUnitRestartable(client, unit);
+      return check.ok || check.error.hint === undefined ? result : err({ hint: check.error.hint, ...result.error });
+    },
+  });
 }
 
-async function reboot(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
-  await warnIfTunnelIsLost(context, client.value, "reboot");
-  return confirmAndRunAction(context, client.value, "/v1/lifecycle/reboot", "Reboot");
+async function planReboot(client: NodeClient, _: ParsedArguments, context: CctlContext): Promise<Planned> {
+  await warnIfTunnelIsLost(context, client, "reboot");
+  return ok({
+    text: "",
+    question: `Reboot ${client.label}`,
+    execute: async () => describeResponse(await client.post("/v1/lifecycle/reboot", {}), () => "request accepted\n"),
+  });
 }
 
-async function shutDown(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
-  await warnIfTunnelIsLost(context, client.value, "shutdown");
-  const agreed = await requireUserConfirmation(context, `Shut down ${client.value.label}`);
-  if (!agreed.ok) return agreed;
-  const response = await requestPowerOff(client.value);
-  if (!response.ok) return response;
-  if (response.value.body !== "") printResponseUnlessText(context, response.value);
-  const accepted = printOutcome(context, "request accepted");
-  if (!args.flags.has("wait")) return accepted;
-  const silent = await waitUntilNodeIsSilent(context, client.value);
-  return silent.ok ? printOutcome(context, `the node stopped responding\n${POWER_OFF_CAVEAT}`) : silent;
+async function planShutdown(client: NodeClient, { flags }: ParsedArguments, context: CctlContext): Promise<Planned> {
+  await warnIfTunnelIsLost(context, client, "shutdown");
+  async function finish(): Promise<Result<void, AppError>> {
+    const silent = await waitUntilNodeIsSilent(context, client);
+    if (silent.ok) printIfText(context, `the node stopped responding\n${POWER_OFF_CAVEAT}\n`);
+    return silent;
+  }
+  return ok({
+    text: "",
+    question: `Shut down ${client.label}`,
+    async execute() {
+      const accepted = describeResponse(await requestPowerOff(client), () => "request accepted\n");
+      return accepted.ok && flags.has("wait") ? ok({ ...accepted.value, finish }) : accepted;
+    },
+  });
 }
 
 const nodeBody = (args: ParsedArguments): object => {
@@ -155,156 +169,73 @@ const nodeBody = (args: ParsedArguments): object => {
 };
 
 /** Cordons or uncordons a node without a prompt, because this disrupts no running workload. */
-async function cordon(context: CctlContext, args: ParsedArguments, isUndo: boolean): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
-  const response = await client.value.post(`/v1/lifecycle/cordon${isUndo ? "?undo=true" : ""}`, nodeBody(args));
-  if (!response.ok) return response;
-  printResponse(context, response.value, ({ node, cordoned, changed }) => {
-    const stateText = cordoned ? "cordoned" : "schedulable";
-    return `${escapeControlChars(node)} is ${stateText}${changed ? "" : " (unchanged)"}\n`;
+function planCordon(client: NodeClient, args: ParsedArguments, isUndo: boolean): Planned {
+  return withoutQuestion(async () => {
+    const response = await client.post(`/v1/lifecycle/cordon${isUndo ? "?undo=true" : ""}`, nodeBody(args));
+    return describeResponse(response, ({ node, cordoned, changed }) =>
+      formatEscapedLines([`${node} is ${cordoned ? "cordoned" : "schedulable"}${changed ? "" : " (unchanged)"}`]),
+    );
   });
-  return ok(cctlExitCodes.done);
 }
 
 /** Removes half-joined etcd members without a prompt, because a working member is never removed. */
-async function freeMember(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
-  const response = await client.value.post("/v1/lifecycle/free-member", {});
-  if (!response.ok) return response;
-  printResponse(context, response.value, ({ freed }) =>
-    freed.length === 0
-      ? "etcd has no half-joined members\n"
-      : `removed half-joined ${escapeControlChars(freed.join(", "))} from etcd; the join restarts automatically\n`,
-  );
-  return ok(cctlExitCodes.done);
-}
-
-async function drain(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
-  const agreed = await requireUserConfirmation(
-    context,
-    `Drain ${args.flags.get("node") ?? "the node itself"} through ${client.value.label}`,
-  );
-  if (!agreed.ok) return agreed;
-  const response = await client.value.post("/v1/lifecycle/drain", nodeBody(args));
-  if (!response.ok) return response;
-  printResponseUnlessText(context, response.value);
-  const operation = operationIdOf(response.value.json);
-  return operation === undefined
-    ? printOutcome(context, "request accepted")
-    : followToCompletion(context, client.value, operation);
-}
-
-async function retry(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const node = args.positionals[0] ?? "";
-  const id = args.positionals[1] ?? (await findNewestFailedOperation(context, node));
-  if (typeof id !== "string") return id;
-  const shouldWipeOwn = args.flags.has("wipe-own");
-  const path = `/v1/operations/${encodeURIComponent(id)}/retry${shouldWipeOwn ? "?wipeOwn=true" : ""}` as const;
-  return runAction(
-    context,
-    args,
-    path,
-    `Retry operation ${id}${shouldWipeOwn ? ", erasing what the node created earlier," : ""} on`,
+function planMemberRemoval(client: NodeClient): Planned {
+  return withoutQuestion(async () =>
+    describeResponse(await client.post("/v1/lifecycle/free-member", {}), ({ freed }) =>
+      freed.length === 0
+        ? "etcd has no half-joined members\n"
+        : `removed half-joined ${escapeControlChars(freed.join(", "))} from etcd; the join restarts automatically\n`,
+    ),
   );
 }
 
-async function findNewestFailedOperation(
-  context: CctlContext,
-  node: string,
-): Promise<string | Result<number, AppError>> {
-  const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
-  const response = await client.value.get("/v1/operations");
-  if (!response.ok) return response;
-  const { operations } = response.value.json;
-  const failed = operations.find(({ kind }) => kind === "bootstrap" || kind === "install");
-  if (failed?.phase === "failed") return failed.id;
-  return fail("nothing-failed", `${client.value.label} has no failed installation or bootstrap`, {
-    hint: `cctl operations ${node}`,
+function planDrain(client: NodeClient, args: ParsedArguments): Planned {
+  return ok({
+    text: "",
+    question: `Drain ${args.flags.get("node") ?? "the node itself"} through ${client.label}`,
+    execute: async () => describeOperation(client, await client.post("/v1/lifecycle/drain", nodeBody(args))),
   });
 }
 
-/**
- * Replaces a disk of an array. The plan is shown first, because it lists the data that would be lost on the new disk.
- */
+async function planRetry(client: NodeClient, { positionals: [, given], flags }: ParsedArguments): Promise<Planned> {
+  const id = given === undefined ? await findNewestFailedOperation(client) : ok(given);
+  if (!id.ok) return id;
+  const shouldWipeOwn = flags.has("wipe-own");
+  const path = `/v1/operations/${encodeURIComponent(id.value)}/retry${shouldWipeOwn ? "?wipeOwn=true" : ""}` as const;
+  return ok({
+    text: "",
+    question: `Retry operation ${id.value}${shouldWipeOwn ? ", erasing what the node created earlier," : ""} on ${client.label}`,
+    execute: async () => describeOperation(client, await client.post(path, {})),
+  });
+}
+
+async function findNewestFailedOperation(client: NodeClient): Promise<Result<string, AppError>> {
+  const response = await client.get("/v1/operations");
+  if (!response.ok) return response;
+  const failed = response.value.json.operations.find(({ kind }) => kind === "bootstrap" || kind === "install");
+  if (failed?.phase === "failed") return ok(failed.id);
+  return fail("nothing-failed", `${client.label} has no failed installation or bootstrap`, {
+    hint: `cctl operations ${client.name}`,
+  });
+}
+
 async function replaceDisk(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const [node = "", array = ""] = args.positionals;
-  const { flags } = args;
+  const { flags, positionals } = args;
   const [old, replacement] = [flags.get("old"), flags.get("new")];
   if (old === undefined || replacement === undefined) {
     return fail("usage", "disk replace requires --old and --new", { hint: "cctl disk replace --help" });
   }
-  const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
-  const body = { array, old, new: replacement, ...(flags.has("wipe") ? { wipe: true } : {}) };
-  const planned = await client.value.post("/v1/disks/replace?dryRun=true", body);
-  if (!planned.ok) return planned;
-  const { steps, warnings } = planned.value.json;
-  if (context.output === "text") {
-    for (const { message } of warnings) context.io.out(`warning: ${escapeControlChars(message)}\n`);
-    for (const { title } of steps) context.io.out(`- ${escapeControlChars(title)}\n`);
-  }
-  if (flags.has("dry-run")) {
-    printResponseUnlessText(context, planned.value);
-    return ok(cctlExitCodes.done);
-  }
-  const agreed = await requireUserConfirmation(context, `Replace the disk on ${client.value.label}`);
-  if (!agreed.ok) return agreed;
-  const response = await client.value.post("/v1/disks/replace", body);
-  if (!response.ok) return response;
-  printResponseUnlessText(context, response.value);
-  const operation = operationIdOf(response.value.json);
-  return operation === undefined
-    ? printOutcome(context, "request accepted")
-    : followToCompletion(context, client.value, operation);
-}
-
-async function runAction(
-  context: CctlContext,
-  args: ParsedArguments,
-  path: PathOf<BodilessPost>,
-  question: string,
-): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  return client.ok ? confirmAndRunAction(context, client.value, path, question) : client;
-}
-
-async function confirmAndRunAction(
-  context: CctlContext,
-  client: NodeClient,
-  path: PathOf<BodilessPost>,
-  question: string,
-): Promise<Result<number, AppError>> {
-  const agreed = await requireUserConfirmation(context, `${question} ${client.label}`);
-  if (!agreed.ok) return agreed;
-  const response = await client.post(path, {});
-  if (!response.ok) return response;
-  if (response.value.body !== "") printResponseUnlessText(context, response.value);
-  const operation = operationIdOf(response.value.json);
-  return operation === undefined || path.startsWith("/v1/lifecycle/")
-    ? printOutcome(context, "request accepted")
-    : followToCompletion(context, client, operation);
-}
-
-async function followToCompletion(
-  context: CctlContext,
-  client: NodeClient,
-  id: string,
-): Promise<Result<number, AppError>> {
-  const followed = await followOperation(context, client, id);
-  return followed.ok ? printOutcome(context, "done") : followed;
-}
-
-function printOutcome(context: CctlContext, word: string): Result<number, AppError> {
-  if (context.output === "text") context.io.out(`${word}\n`);
-  return ok(cctlExitCodes.done);
-}
-
-function operationIdOf(json: unknown): string | undefined {
-  if (typeof json !== "object" || json === null || !("operation" in json)) return undefined;
-  return typeof json.operation === "string" ? json.operation : undefined;
+  const body = { array: positionals[1] ?? "", old, new: replacement, ...(flags.has("wipe") ? { wipe: true } : {}) };
+  return runNodeChange(context, args, async (client) => {
+    const planned = await client.post("/v1/disks/replace?dryRun=true", body);
+    if (!planned.ok) return planned;
+    const { steps, warnings } = planned.value.json;
+    const lines = [...warnings.map(({ message }) => `warning: ${message}`), ...steps.map(({ title }) => `- ${title}`)];
+    return ok({
+      text: formatEscapedLines(lines),
+      response: planned.value,
+      question: `Replace the disk on ${client.label}`,
+      execute: async () => describeOperation(client, await client.post("/v1/disks/replace", body)),
+    });
+  });
 }

@@ -8,6 +8,8 @@ import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/contex
 import { followOperation } from "../shell/follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatOperationDetails, formatOperationTable } from "../output/lists.ts";
+import { printOutcome } from "../shell/change.ts";
+import { describeResponse } from "../shell/outcome.ts";
 
 export const operationsCommand: CctlCommand = {
   words: ["operations"],
@@ -36,7 +38,8 @@ async function operations(context: CctlContext, args: ParsedArguments): Promise<
   if (!client.ok) return client;
   if (id === undefined) return printOperationList(context, client.value, page);
   const followed = isFollowing ? await followOperation(context, client.value, id) : ok(undefined);
-  const shown = await showOperation(context, client.value, id);
+  const response = await client.value.get(`/v1/operations/${encodeURIComponent(id)}`);
+  const shown = await printOutcome(context, describeResponse(response, formatOperationDetails));
   return followed.ok ? shown : followed;
 }
 
@@ -58,12 +61,5 @@ async function printOperationList(
   printResponse(context, response.value, formatOperationTable);
   if (next !== undefined && context.output === "text")
     context.io.err(`to list older operations, pass --after ${escapeControlChars(next)}\n`);
-  return ok(cctlExitCodes.done);
-}
-
-async function showOperation(context: CctlContext, client: NodeClient, id: string): Promise<Result<number, AppError>> {
-  const response = await client.get(`/v1/operations/${encodeURIComponent(id)}`);
-  if (!response.ok) return response;
-  printResponse(context, response.value, formatOperationDetails);
   return ok(cctlExitCodes.done);
 }

@@ -7,13 +7,14 @@ import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { printResponseUnlessText } from "../shell/print-response.ts";
+import type { NodeClient } from "../client/client.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
+import { type ResponseBody, printResponseUnlessText } from "../shell/print-response.ts";
 import { explainResetRefusal, resetNode } from "../actions/reset-node.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 import { findManagedNodes } from "../store/managed-nodes.ts";
+import { type NodeChangePlanner, runNodeChange } from "../shell/change.ts";
 
 export const resetCommand: CctlCommand = {
   words: ["reset"],
@@ -32,73 +33,71 @@ export const resetCommand: CctlCommand = {
 };
 
 async function reset(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const { flags } = args;
-  const isDryRun = flags.has("dry-run");
-  const confirmed = flags.get("confirm");
-  if (context.hasYesFlag && confirmed === undefined && !isDryRun)
+  if (context.hasYesFlag && !args.flags.has("confirm") && !args.flags.has("dry-run"))
     return fail("usage", "--yes is not enough to confirm a reset", {
       hint: "pass --confirm HOSTNAME with the host name of the node to erase",
     });
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
+  return runNodeChange(context, args, planReset);
+}
+
+const planReset: NodeChangePlanner = async (client, { flags }, context) => {
+  const isDryRun = flags.has("dry-run");
   const body: ResetBody = {
     ...(flags.has("wipe-disks") ? { wipeDisks: true } : {}),
     ...(flags.has("keep-claim") ? { keepClaim: true } : {}),
     ...(flags.has("clone") ? { clone: true } : {}),
     ...(flags.has("destroy-cluster") ? { destroyCluster: true } : {}),
   };
-  const planned = await client.value.post("/v1/lifecycle/reset?dryRun=true", body);
+  const planned = await client.post("/v1/lifecycle/reset?dryRun=true", body);
   if (!planned.ok) {
-    if (isDryRun && context.output === "text") await printPlanWithOverrides(context, client.value, body, planned.error);
-    return err(explainResetRefusal(isDryRun ? wouldBeRefused(planned.error) : planned.error, client.value));
+    if (isDryRun && context.output === "text") await printPlanWithOverrides(context, client, body, planned.error);
+    return err(explainResetRefusal(isDryRun ? wouldBeRefused(planned.error) : planned.error, client));
   }
   const plan = planned.value.json;
-  const isText = context.output === "text";
-  if (isText) context.io.out(formatResetPlan(client.value.label, plan));
   // A clone is not the machine that the file names, and a cluster that is destroyed has no member left to do the removal.
-  if (isText && !flags.has("clone") && !flags.has("destroy-cluster")) await suggestRemovalByFile(context, client.value);
-  if (isDryRun) printResponseUnlessText(context, planned.value);
-  if (body.keepClaim === true && plan.keepsClaim !== true)
-    return fail("refused", `${client.value.label} cannot keep its claim through a reset; nothing was done`, {
-      hint: "run the command without --keep-claim, then claim the node with the code on its console",
-    });
-  if (isDryRun) return ok(cctlExitCodes.done);
-  const typed =
-    confirmed ?? (await context.io.ask?.(`Type ${escapeControlChars(plan.hostname)} to confirm the reset: `));
-  if (context.io.signal.aborted) return fail("interrupted", "interrupted; nothing was done");
-  if (typed === undefined)
-    return fail("declined", "a reset needs confirmation and there is no terminal; nothing was done", {
-      hint: "pass --confirm HOSTNAME",
-    });
-  if (typed.trim() !== plan.hostname)
-    return fail(
-      "declined",
-      `the confirmation does not match the host name ${escapeControlChars(plan.hostname)}; nothing was done`,
-    );
-  const done = await resetNode(
-    context,
-    client.value,
-    { ...body, confirm: typed.trim() },
-    { onAccepted: (response) => printResponseUnlessText(context, response) },
-  );
-  if (!done.ok) return done;
-  if (isText)
-    context.io.out(
-      done.value.keepsClaim === true
-        ? `reset: the node reboots, still claimed and with the same fingerprint; give it a document with: cctl apply ${client.value.name} --file FILE\n`
-        : "reset: the node reboots unclaimed, with a new fingerprint; its console shows the claim code to claim it\n",
-    );
-  return ok(cctlExitCodes.done);
-}
+  const suggestion = body.clone || body.destroyCluster ? "" : await suggestRemovalByFile(context, client);
+  const losesClaim = appError("refused", `${client.label} cannot keep its claim through a reset; nothing was done`, {
+    hint: "run the command without --keep-claim, then claim the node with the code on its console",
+  });
+  const mismatch = `the confirmation does not match the host name ${escapeControlChars(plan.hostname)}; nothing was done`;
+  return ok({
+    text: formatResetPlan(client.label, plan) + suggestion,
+    response: planned.value,
+    error: body.keepClaim === true && plan.keepsClaim !== true ? losesClaim : undefined,
+    question: `Type ${plan.hostname} to confirm the reset`,
+    typed: {
+      word: plan.hostname,
+      given: flags.get("confirm"),
+      ifNoTerminal: NO_TERMINAL_ERROR,
+      ifDifferent: appError("declined", mismatch),
+    },
+    async execute() {
+      const onAccepted = (response: ResponseBody): void => printResponseUnlessText(context, response);
+      const done = await resetNode(context, client, { ...body, confirm: plan.hostname }, { onAccepted });
+      return done.ok ? ok({ text: formatResetOutcome(client, done.value) }) : done;
+    },
+  });
+};
 
-async function suggestRemovalByFile(context: CctlContext, { pin }: NodeClient): Promise<void> {
+const NO_TERMINAL_ERROR = appError(
+  "declined",
+  "a reset needs confirmation and there is no terminal; nothing was done",
+  { hint: "pass --confirm HOSTNAME" },
+);
+
+const formatResetOutcome = ({ name }: NodeClient, { keepsClaim }: ResetAnswer): string =>
+  keepsClaim === true
+    ? `reset: the node reboots, still claimed and with the same fingerprint; give it a document with: cctl apply ${name} --file FILE\n`
+    : "reset: the node reboots unclaimed, with a new fingerprint; its console shows the claim code to claim it\n";
+
+async function suggestRemovalByFile(context: CctlContext, { pin }: NodeClient): Promise<string> {
   const managed = await findManagedNodes(context, [pin]);
   const [node] = managed.ok ? managed.value : [];
-  if (node === undefined) return;
+  if (node === undefined) return "";
   const name = escapeControlChars(node.name);
-  context.io.out(
+  return (
     `A cluster file manages ${name}. To drain it, take it out of the cluster and reset it in one step, delete it from the file and run:\n` +
-      `  cctl cluster apply -f FILE --remove ${name}\n`,
+    `  cctl cluster apply -f FILE --remove ${name}\n`
   );
 }
 

@@ -4,12 +4,12 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
-import { printResponse } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { escapeControlChars } from "../output/printable.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
+import { escapeControlChars, formatEscapedLines } from "../output/printable.ts";
+import { runNodeChange } from "../shell/change.ts";
+import { describeResponse } from "../shell/outcome.ts";
+import { readNode } from "../shell/read.ts";
 
 export const timeCommands: readonly CctlCommand[] = [
   {
@@ -26,26 +26,23 @@ export const timeCommands: readonly CctlCommand[] = [
     summary: "Show a node's time and this machine's time",
     example: "cctl time node1",
     flags: [],
-    run: showTime,
+    run: readNode(async (client, _, { clock }) =>
+      describeResponse(await client.get("/v1/time"), (time) =>
+        formatClocks(time.now, time.synchronized, clock.nowMs()),
+      ),
+    ),
   },
 ];
 
 const iso = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, "Z");
 
-async function showTime(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
-  const response = await client.value.get("/v1/time");
-  if (!response.ok) return response;
-  printResponse(context, response.value, ({ now, synchronized }) => {
-    const syncText = synchronized ? "synchronized by NTP" : "not synchronized by NTP";
-    return `node   ${escapeControlChars(now).replace(/\.\d+Z$/, "Z")}, ${syncText}\nlocal  ${iso(context.clock.nowMs())}\n`;
-  });
-  return ok(cctlExitCodes.done);
+function formatClocks(nodeTime: string, isSynchronized: boolean, localMs: number): string {
+  const syncText = isSynchronized ? "synchronized by NTP" : "not synchronized by NTP";
+  return formatEscapedLines([`node   ${nodeTime.replace(/\.\d+Z$/, "Z")}, ${syncText}`, `local  ${iso(localMs)}`]);
 }
 
 async function setTime(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const [node = "", text] = args.positionals;
+  const text = args.positionals[1];
   const requestedMs = text === undefined ? undefined : parseZonedTime(text);
   if (text !== undefined && requestedMs === undefined) {
     return fail(
@@ -53,21 +50,19 @@ async function setTime(context: CctlContext, args: ParsedArguments): Promise<Res
       `invalid time '${text}': expected a time such as 2026-01-31T12:00:00Z; omit it to use this machine's time`,
     );
   }
-  const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
-  const before = await client.value.get("/v1/time");
-  if (!before.ok) return before;
-  const { now } = before.value.json;
   const targetTime = (): string => iso(requestedMs ?? context.clock.nowMs());
-  const agreed = await requireUserConfirmation(
-    context,
-    `Set the clock of ${client.value.label} from ${now} to ${targetTime()}`,
-  );
-  if (!agreed.ok) return agreed;
-  const response = await client.value.post("/v1/time", { time: targetTime() });
-  if (!response.ok) return response;
-  printResponse(context, response.value, (set) => `the node's clock is now ${escapeControlChars(set.now)}\n`);
-  return ok(cctlExitCodes.done);
+  return runNodeChange(context, args, async (client) => {
+    const before = await client.get("/v1/time");
+    if (!before.ok) return before;
+    return ok({
+      text: "",
+      question: `Set the clock of ${client.label} from ${before.value.json.now} to ${targetTime()}`,
+      async execute() {
+        const response = await client.post("/v1/time", { time: targetTime() });
+        return describeResponse(response, ({ now }) => `the node's clock is now ${escapeControlChars(now)}\n`);
+      },
+    });
+  });
 }
 
 /** Parses an ISO 8601 time. The zone is required, because the operator's and the node's may differ. */

@@ -6,14 +6,14 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type NodeApiEndpoint, formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { obtainVerifiedFingerprint } from "../shell/fingerprint.ts";
 import { pinAndNameNode } from "../nodes/naming.ts";
-import { printJsonOrYaml } from "../shell/print-response.ts";
 import { describeMediaTrust } from "../media/model.ts";
 import { proveBootedFromMedia } from "../media/prove.ts";
 import { nodeHasName } from "../store/pins.ts";
 import { readNodeSelector } from "../store/store.ts";
+import { printOutcome } from "../shell/change.ts";
 
 export const trustCommand: CctlCommand = {
   words: ["trust"],
@@ -56,18 +56,13 @@ async function trust(context: CctlContext, args: ParsedArguments): Promise<Resul
   const chosen = args.flags.get("name");
   const pinned = await pinAndNameNode(context, { typed, target: target.value, fingerprint: fingerprint.value, chosen });
   if (!pinned.ok) return pinned;
-  if (context.output !== "text") {
-    printJsonOrYaml(context, { address: formattedAddress, fingerprint: fingerprint.value, name: pinned.value });
-    return ok(cctlExitCodes.done);
-  }
   const displayName = await readNodeSelector(context.store, {
     address: formattedAddress,
     ...(pinned.value !== undefined && { name: pinned.value }),
   });
-  context.io.out(
-    `trusted ${formattedAddress} with fingerprint ${fingerprint.value}\nNext: cctl status ${displayName}\n`,
-  );
-  return ok(cctlExitCodes.done);
+  const text = `trusted ${formattedAddress} with fingerprint ${fingerprint.value}\nNext: cctl status ${displayName}\n`;
+  const data = { address: formattedAddress, fingerprint: fingerprint.value, name: pinned.value };
+  return printOutcome(context, ok({ text, data }));
 }
 
 /** Returns the fingerprint of a node that booted from one of the store's ISOs. After any failure, the prompt remains. */

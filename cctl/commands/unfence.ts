@@ -3,7 +3,11 @@
  * with its own data.
  */
 import type { CctlCommand } from "../cli/context.ts";
-import { confirmAndPost } from "../shell/confirmed-action.ts";
+import { changeNode } from "../shell/change.ts";
+import { describeResponse } from "../shell/outcome.ts";
+import { ok } from "../../lib/core/result.ts";
+
+const SUCCESS = "unfenced: k0s is starting; the cluster responds once a majority of its controllers are running\n";
 
 export const unfenceCommand: CctlCommand = {
   words: ["unfence"],
@@ -12,11 +16,11 @@ export const unfenceCommand: CctlCommand = {
   summary: "Unfence a controller and keep its pre-restore data",
   example: "cctl unfence c1",
   flags: [],
-  run: async (context, args) =>
-    confirmAndPost(context, args, {
-      path: "/v1/restore/overrule",
-      question: (label) =>
-        `Unless the restored cluster is permanently off, two copies of the cluster will run. Start ${label} with its pre-restore data`,
-      successMessage: "unfenced: k0s is starting; the cluster responds once a majority of its controllers are running",
+  run: changeNode((client) =>
+    ok({
+      text: "",
+      question: `Unless the restored cluster is permanently off, two copies of the cluster will run. Start ${client.label} with its pre-restore data`,
+      execute: async () => describeResponse(await client.post("/v1/restore/overrule", {}), () => SUCCESS),
     }),
+  ),
 };

@@ -20,6 +20,9 @@ export function escapeControlChars(text: string, keep: "line-feeds" | "nothing" 
   });
 }
 
+export const formatEscapedLines = (lines: readonly string[]): string =>
+  lines.map((line) => `${escapeControlChars(line)}\n`).join("");
+
 /** Replaces terminal control characters in JSON text with JSON escapes, which leaves its meaning unchanged. */
 export function escapeControlCharsInJson(text: string): string {
   // oxlint-disable-next-line no-control-regex

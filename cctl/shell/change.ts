@@ -7,9 +7,9 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { requireUserConfirmation } from "./confirmation-prompt.ts";
+import { type TypedConfirmation, requireTypedWord, requireUserConfirmation } from "./confirmation-prompt.ts";
 import { followOperation } from "./follow.ts";
-import { type ResponseBody, printJsonOrYaml, printResponseUnlessText } from "./print-response.ts";
+import { type ResponseBody, printJsonOrYaml, printResponseUnlessText, printIfText } from "./print-response.ts";
 
 /** What a plan or a result prints in each output format. */
 export interface Printable {
@@ -24,12 +24,17 @@ export interface Printable {
 export interface ChangeOutcome extends Printable {
   /** The operation that the node has started. The text is printed once it has succeeded. */
   readonly follow?: { readonly client: NodeClient; readonly operation: string } | undefined;
+  /** What the command still waits for or reports after it has printed this outcome. */
+  readonly finish?: () => Promise<Result<unknown, AppError>>;
   readonly exitCode?: number;
 }
 
 export interface ChangePlan extends Printable {
   /** The question, without its question mark. Undefined if there is nothing to do, or nothing at risk. */
   readonly question: string | undefined;
+  readonly typed?: TypedConfirmation;
+  /** Whole lines that go to standard error before the question, in every output format. */
+  readonly warning?: string;
   /** What it means to decline, if that is not "nothing was changed". */
   readonly ifDeclined?: string;
   /** Why the plan cannot be executed. The plan is still shown, and a dry run fails too. */
@@ -44,7 +49,11 @@ export interface Change extends ChangePlan {
 export async function confirmPlan(context: CctlContext, plan: ChangePlan): Promise<Result<void, AppError>> {
   if (plan.text !== "") (context.output === "text" ? context.io.out : context.io.err)(plan.text);
   if (plan.error !== undefined) return err(plan.error);
-  return plan.question === undefined ? ok(undefined) : requireUserConfirmation(context, plan.question, plan.ifDeclined);
+  if (plan.warning !== undefined) context.io.err(plan.warning);
+  if (plan.question === undefined) return ok(undefined);
+  return plan.typed === undefined
+    ? requireUserConfirmation(context, plan.question, plan.ifDeclined)
+    : requireTypedWord(context, plan.question, plan.typed);
 }
 
 /** Runs a planned change, or with `--dry-run` only prints its plan. Returns the exit code. */
@@ -55,19 +64,31 @@ export async function runChange(
 ): Promise<Result<number, AppError>> {
   if (flags.has("dry-run") || change.error !== undefined) {
     printData(context, change);
-    printText(context, change);
+    printIfText(context, change.text);
     return change.error === undefined ? ok(cctlExitCodes.done) : err(change.error);
   }
   const agreed = await confirmPlan(context, change);
-  const outcome = agreed.ok ? await change.execute() : agreed;
+  return agreed.ok ? printOutcome(context, await change.execute()) : agreed;
+}
+
+/** Prints an outcome and follows it to its end. Returns the exit code. */
+export async function printOutcome(
+  context: CctlContext,
+  outcome: Result<ChangeOutcome, AppError>,
+): Promise<Result<number, AppError>> {
   if (!outcome.ok) return outcome;
-  const { follow, exitCode = cctlExitCodes.done } = outcome.value;
+  const { follow, finish, exitCode = cctlExitCodes.done } = outcome.value;
   printData(context, outcome.value);
   const followed = follow && (await followOperation(context, follow.client, follow.operation));
   if (followed?.ok === false) return followed;
-  printText(context, outcome.value);
-  return ok(exitCode);
+  if (context.output === "text") printIfText(context, outcome.value.text);
+  const finished = await finish?.();
+  return finished?.ok === false ? finished : ok(exitCode);
 }
+
+/** Describes a change that puts nothing at risk, and so has no plan. */
+export const withoutQuestion = (execute: Change["execute"]): Result<Change, never> =>
+  ok({ text: "", question: undefined, execute });
 
 export type NodeChangePlanner = (
   client: NodeClient,
@@ -78,17 +99,21 @@ export type NodeChangePlanner = (
 /** Returns the `run` function of a command that changes the node in its first operand. */
 export const changeNode =
   (plan: NodeChangePlanner): CctlCommand["run"] =>
-  async (context, args) => {
-    const client = await createNodeClient(context, args.positionals[0] ?? "");
-    const change = client.ok ? await plan(client.value, args, context) : client;
-    return change.ok ? runChange(context, args, change.value) : change;
-  };
+  (context, args) =>
+    runNodeChange(context, args, plan);
+
+/** Does the work of `changeNode`, for a command that checks its arguments first. */
+export async function runNodeChange(
+  context: CctlContext,
+  args: ParsedArguments,
+  plan: NodeChangePlanner,
+): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
+  const change = client.ok ? await plan(client.value, args, context) : client;
+  return change.ok ? runChange(context, args, change.value) : change;
+}
 
 function printData(context: CctlContext, { response, data }: Printable): void {
   if (response !== undefined && response.body !== "") printResponseUnlessText(context, response);
   else if (data !== undefined && context.output !== "text") printJsonOrYaml(context, data);
-}
-
-function printText({ io, output }: CctlContext, { text }: Printable): void {
-  if (output === "text" && text !== "") io.out(text);
 }

@@ -1,8 +1,7 @@
 /** Prompts the operator for confirmation before a change. Scripts confirm in advance with `--yes`. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, ok, err } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { isYesReply } from "./fingerprint.ts";
 import { escapeControlChars } from "../output/printable.ts";
 
 /**
@@ -20,7 +19,31 @@ export async function requireUserConfirmation(
       hint: "pass --yes to confirm",
     });
   }
-  return isYesReply(await io.ask(`${escapeControlChars(question)}? [y/N] `))
-    ? ok(undefined)
-    : fail("declined", `not confirmed; ${outcome}`);
+  return (await askYesNo({ io }, question)) ? ok(undefined) : fail("declined", `not confirmed; ${outcome}`);
+}
+
+/** Offers a choice that `--yes` does not make. Without a terminal, the answer is no. */
+export async function askYesNo({ io }: Pick<CctlContext, "io">, question: string): Promise<boolean> {
+  const reply = await io.ask?.(`${escapeControlChars(question)}? [y/N] `);
+  return /^y(es)?$/i.test(reply?.trim() ?? "");
+}
+
+/** Confirms an irreversible change with a word instead of one key. */
+export interface TypedConfirmation {
+  readonly word: string;
+  /** The reply that a flag gives in advance. */
+  readonly given: string | undefined;
+  readonly ifNoTerminal: AppError;
+  readonly ifDifferent: AppError;
+}
+
+export async function requireTypedWord(
+  { io }: CctlContext,
+  question: string,
+  { word, given, ifNoTerminal, ifDifferent }: TypedConfirmation,
+): Promise<Result<void, AppError>> {
+  const typed = given ?? (await io.ask?.(`${escapeControlChars(question)}: `));
+  if (io.signal.aborted) return fail("interrupted", "interrupted; nothing was done");
+  if (typed === undefined) return err(ifNoTerminal);
+  return typed.trim() === word ? ok(undefined) : err(ifDifferent);
 }

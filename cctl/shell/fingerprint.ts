@@ -6,6 +6,7 @@ import { connectTimeoutMs } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ResolvedNode } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
+import { askYesNo } from "./confirmation-prompt.ts";
 
 /**
  * Returns the node's fingerprint, prompting the operator to verify it if necessary. No data is sent over the
@@ -33,8 +34,7 @@ export async function obtainVerifiedFingerprint(
       `This DIFFERS from the saved fingerprint of ${previousName}: the node was reset or reinstalled, or another machine is responding.\n`,
     );
   }
-  const answer = await ask("Does the node's console show the same fingerprint? [y/N] ");
-  if (isYesReply(answer)) return ok(fingerprint);
+  if (await askYesNo(context, "Does the node's console show the same fingerprint")) return ok(fingerprint);
   return fail("wrong-peer", "the fingerprint was not confirmed, so nothing was sent", {
     hint: "if the fingerprints differ, another machine is responding at this address",
   });
@@ -44,5 +44,3 @@ const noTerminalError = (): Result<never, AppError> =>
   fail("usage", "the fingerprint needs confirmation and there is no terminal; nothing was sent", {
     hint: "pass --fingerprint SHA256:… with the value shown on the node's console",
   });
-
-export const isYesReply = (answer: string | undefined): boolean => /^y(es)?$/i.test(answer?.trim() ?? "");

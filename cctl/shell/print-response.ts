@@ -13,6 +13,11 @@ export interface ResponseBody<Json = unknown> {
 
 const formatYaml = (value: unknown): string => stringify(escapeControlCharsDeep(value), { lineWidth: 0 });
 
+/** Prints lines for people. JSON and YAML output leave them out. */
+export function printIfText({ io, output }: CctlContext, text: string): void {
+  if (output === "text" && text !== "") io.out(text);
+}
+
 /** Prints an API response. `toText` receives the parsed body and is called only for text output. */
 export function printResponse<T>(context: CctlContext, response: ResponseBody<T>, toText: (body: T) => string): void {
   if (context.output === "text") context.io.out(toText(response.json));

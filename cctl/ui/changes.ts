@@ -8,14 +8,13 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
-import { pendingChangeFromOutcome } from "../actions/confirm.ts";
 import {
+  pendingChangeFromOutcome,
   confirmPendingChange,
   refuseIfChangePending,
   waitForApplyPendingOrDone,
   rollBackPendingChange,
 } from "../actions/confirm.ts";
-import type { CctlContext } from "../cli/context.ts";
 import { followOperation, sendWriteWithProgress } from "../shell/follow.ts";
 import { formatRecoveryKeyNotice, sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import { ansiColorizer } from "../output/printable.ts";
@@ -25,6 +24,7 @@ import type { UiNodeRequestContext } from "./read-node.ts";
 import { attachSourceLines } from "./views/findings.ts";
 import { ansiToStyledLines } from "./views/lines.ts";
 import { sendFirstDocument } from "../actions/first-document.ts";
+import type { ChangeOutcome } from "../shell/change.ts";
 
 type ChangeHandlers = {
   readonly [Name in "plan" | "apply" | "keep" | "undo"]: (
@@ -96,11 +96,10 @@ export function createUiChangeHandlers(): ChangeHandlers {
     async keep(visit, { operation: id, typed }) {
       const confirmed = checkTypedNodeName(visit, typed);
       return confirmed.ok
-        ? captureOutput(visit.context, (context) => confirmPendingChange(context, { client: visit.client, id }))
+        ? toMessage(await confirmPendingChange(visit.context, { client: visit.client, id }))
         : confirmed;
     },
-    undo: ({ context, client }, { operation: id }) =>
-      captureOutput(context, (own) => rollBackPendingChange(own, { client, id })),
+    undo: async ({ client }, { operation: id }) => toMessage(await rollBackPendingChange({ client, id })),
   };
 }
 
@@ -137,12 +136,5 @@ async function applyShownPlan(
   return outcome.ok ? ok({ message: formatApplyResult(applied).trimEnd() }) : outcome;
 }
 
-/** Runs a command and returns what it printed to standard output. */
-async function captureOutput(
-  context: CctlContext,
-  run: (context: CctlContext) => Promise<Result<number, AppError>>,
-): Promise<Result<string, AppError>> {
-  let output = "";
-  const result = await run({ ...context, io: { ...context.io, out: (text) => void (output += text) } });
-  return result.ok ? ok(output.trimEnd()) : result;
-}
+const toMessage = (outcome: Result<ChangeOutcome, AppError>): Result<string, AppError> =>
+  outcome.ok ? ok(outcome.value.text.trimEnd()) : outcome;

@@ -68,7 +68,7 @@ async function rollBackInterruptedChanges(run: Run, { nodes }: RollBackPhase): P
     batchSize: MAX_CONCURRENT_NODES,
     async work(node) {
       run.report(node.label, "rolling back the unconfirmed change");
-      const rollback = rollBackPendingChange(run.context, { client: node.client, id: node.pending?.id ?? "" });
+      const rollback = rollBackPendingChange({ client: node.client, id: node.pending?.id ?? "" });
       return run.changes.track(node, "unconfirmed change", "rolled back", await rollback);
     },
   });

@@ -5,10 +5,8 @@ import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import type { Secret } from "../../../lib/core/secret.ts";
 import { generateRecoveryKey } from "../../../luks/system/recovery-key.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
-import { type NodeClient, createNodeClient } from "../../client/client.ts";
-import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
-import { printJsonOrYaml } from "../../shell/print-response.ts";
+import type { CctlCommand, CctlContext } from "../../cli/context.ts";
+import type { NodeClient } from "../../client/client.ts";
 import {
   formatRecoveryKeyNotice,
   isKeyConflict,
@@ -21,6 +19,7 @@ import {
 import { escapeControlChars } from "../../output/printable.ts";
 import { type StoredRecoveryKey, saveRecoveryKey } from "../../store/recovery-keys.ts";
 import { keyFileFlag, readKeyFileFlag, tryRecoveryKeys } from "./key-sources.ts";
+import { type ChangeOutcome, runNodeChange, withoutQuestion } from "../../shell/change.ts";
 
 export const recoveryKeyCommand: CctlCommand = {
   words: ["luks", "recovery-system"],
@@ -35,39 +34,34 @@ export const recoveryKeyCommand: CctlCommand = {
 async function runRecoveryKeyCommand(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const given = await readKeyFileFlag(context, args);
   if (!given.ok) return given;
-  // With JSON output, the client would print the refusal of each outdated key that is tried.
-  const client = await createNodeClient(context, args.positionals[0] ?? "");
-  if (!client.ok) return client;
-  const { label, name } = client.value;
-  const status = await client.value.get("/v1/node");
-  if (!status.ok) return status;
-  const node = status.value.json;
-  const report = (path: Result<string, AppError>, text: string): Result<number, AppError> => {
-    if (!path.ok) return path;
-    if (context.output === "text") context.io.out(text);
-    else printJsonOrYaml(context, { recoveryKeyFile: path.value });
-    return ok(cctlExitCodes.done);
-  };
-  if (isLiveSystem(node)) {
-    const held = `${name} keeps the key in memory for an installation with install.encrypt\nNext: cctl status ${name}\n`;
-    return report(
-      await sendFirstRecoveryKey(context, client.value, { replacesHeld: args.flags.has("replace-held") }),
-      held,
-    );
-  }
-  const { encryption } = node;
-  if (encryption === undefined) {
-    return fail("not-encrypted", `${label} does not report an encrypted system disk, so no key was created`, {
-      hint: "install.encrypt encrypts it during installation; for a data volume, use `cctl luks recovery`",
-    });
-  }
-  if (encryption.recoveryKey === "present") {
+  return runNodeChange(context, args, async (client) => {
+    const { label, name } = client;
+    const status = await client.get("/v1/node");
+    if (!status.ok) return status;
+    const node = status.value.json;
+    if (isLiveSystem(node)) {
+      const held = `${name} keeps the key in memory for an installation with install.encrypt\nNext: cctl status ${name}\n`;
+      const options = { replacesHeld: args.flags.has("replace-held") };
+      return withoutQuestion(async () => describeKeyFile(await sendFirstRecoveryKey(context, client, options), held));
+    }
+    const { encryption } = node;
+    if (encryption === undefined) {
+      return fail("not-encrypted", `${label} does not report an encrypted system disk, so no key was created`, {
+        hint: "install.encrypt encrypts it during installation; for a data volume, use `cctl luks recovery`",
+      });
+    }
     const question = `Replace the recovery key of ${label} (every copy of the current key stops working)`;
-    const agreed = await requireUserConfirmation(context, question);
-    if (!agreed.ok) return agreed;
-  }
-  return report(await replaceRecoveryKey(context, client.value, encryption, given.value), formatKeyReplaced(name));
+    return ok({
+      text: "",
+      question: encryption.recoveryKey === "present" ? question : undefined,
+      execute: async () =>
+        describeKeyFile(await replaceRecoveryKey(context, client, encryption, given.value), formatKeyReplaced(name)),
+    });
+  });
 }
+
+const describeKeyFile = (path: Result<string, AppError>, text: string): Result<ChangeOutcome, AppError> =>
+  path.ok ? ok({ text, data: { recoveryKeyFile: path.value } }) : path;
 
 export const formatKeyReplaced = (nodeName: string): string =>
   `${escapeControlChars(nodeName)} has a new recovery key; earlier keys no longer unlock it\n`;

@@ -11,11 +11,10 @@ import type { Secret } from "../../../lib/core/secret.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { type NodeClient, connectTimeoutMs, createNodeClient } from "../../client/client.ts";
-import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
-import { isYesReply } from "../../shell/fingerprint.ts";
+import { askYesNo } from "../../shell/confirmation-prompt.ts";
 import { createProgressLine } from "../../shell/follow.ts";
 import { pinAndNameNode } from "../../nodes/naming.ts";
-import { printJsonOrYaml } from "../../shell/print-response.ts";
+import { printIfText } from "../../shell/print-response.ts";
 import { readStoredRecoveryKeys, warnAboutError } from "../../actions/recovery-key.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import {
@@ -30,6 +29,7 @@ import { readNodeSelector } from "../../store/store.ts";
 import { checkAgeKeyFlag, keyFileFlag, readKeyFileFlag, tryRecoveryKeys } from "./key-sources.ts";
 import { type LockedNodeClient, identifyNode } from "./locked-node.ts";
 import { formatKeyReplaced, replaceRecoveryKey } from "./recovery-key.ts";
+import { type ChangeOutcome, runChange, printOutcome } from "../../shell/change.ts";
 
 const BOOT_TIMEOUT_MINUTES = 10;
 const POLL_INTERVAL_MS = 1_000;
@@ -60,39 +60,51 @@ async function unlock(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (!found.ok) return found;
   const node = found.value;
   if (!node.isLocked) return reportNotLocked(context, node.pin, address);
-  const { name } = node;
-  const print = (text: string): void => void (context.output === "text" && context.io.out(text));
-
-  context.io.err(formatLockedWarning(node, address));
-  const agreed = await requireUserConfirmation(context, `Send the recovery key to ${name}`);
-  if (!agreed.ok) return agreed;
-  const bindToTpm = args.flags.has("bind-tpm") || (await askToBindToTpm(context));
-  const unlocked = await sendRecoveryKey(context, node, {
-    given: given.value,
-    ageKeyFile: args.flags.get("key"),
-    bindToTpm,
+  return runChange(context, args, {
+    text: "",
+    warning: formatLockedWarning(node, address),
+    question: `Send the recovery key to ${node.name}`,
+    async execute() {
+      // `--yes` does not answer this question, because binding makes the TPM trust this boot from now on.
+      const question = "Bind the node to its TPM again, so that whatever booted now unlocks it without the key";
+      const bindToTpm = args.flags.has("bind-tpm") || (!context.hasYesFlag && (await askYesNo(context, question)));
+      const choices = { given: given.value, ageKeyFile: args.flags.get("key"), bindToTpm };
+      return unlockAndReplaceKey(context, node, address, choices);
+    },
   });
+}
+
+async function unlockAndReplaceKey(
+  context: CctlContext,
+  node: LockedNodeClient,
+  address: NodeApiEndpoint,
+  choices: UnlockChoices,
+): Promise<Result<ChangeOutcome, AppError>> {
+  const { name } = node;
+  const unlocked = await sendRecoveryKey(context, node, choices);
   if (!unlocked.ok) return unlocked;
   const { key, problem } = unlocked.value;
   if (problem !== undefined) context.io.err(`cctl: warning: ${escapeControlChars(String(problem))}\n`);
-  print(`${name} accepted the recovery key; waiting up to ${BOOT_TIMEOUT_MINUTES} minutes for it to boot\n`);
+  printIfText(
+    context,
+    `${name} accepted the recovery key; waiting up to ${BOOT_TIMEOUT_MINUTES} minutes for it to boot\n`,
+  );
 
   const booted = await waitForOwnIdentity(context, node, address);
   if (!booted.ok) return booted;
   const { client, encryption } = booted.value;
-  print(`${name} is unlocked\n`);
+  printIfText(context, `${name} is unlocked\n`);
   const path = await replaceRecoveryKey(context, client, encryption, key);
   if (!path.ok) return path;
   const { isBoundToTpm } = encryption;
-  print(formatKeyReplaced(name));
-  print(
-    isBoundToTpm
-      ? `the TPM will unlock ${name} at its next boot\n`
-      : `${name} is not bound to its TPM and will be locked again at its next boot; to bind it, unlock it then with --bind-tpm\n`,
-  );
-  if (context.output !== "text")
-    printJsonOrYaml(context, { wasLocked: true, isBoundToTpm, recoveryKeyFile: path.value });
-  return ok(bindToTpm && !isBoundToTpm ? cctlExitCodes.failed : cctlExitCodes.done);
+  const nextBoot = isBoundToTpm
+    ? `the TPM will unlock ${name} at its next boot\n`
+    : `${name} is not bound to its TPM and will be locked again at its next boot; to bind it, unlock it then with --bind-tpm\n`;
+  return ok({
+    text: formatKeyReplaced(name) + nextBoot,
+    data: { wasLocked: true, isBoundToTpm, recoveryKeyFile: path.value },
+    exitCode: choices.bindToTpm && !isBoundToTpm ? cctlExitCodes.failed : cctlExitCodes.done,
+  });
 }
 
 /** A name selects one node. An address may be the new one of any known node, as with `cctl trust`. */
@@ -117,9 +129,8 @@ async function reportNotLocked(
 ): Promise<Result<number, AppError>> {
   const [name, where] = [await readNodeSelector(context.store, pin), formatNodeAddress(address)];
   const next = pin.address === where ? `cctl status ${name}` : `cctl trust ${where}`;
-  if (context.output === "text") context.io.out(`${name} is not locked; no key was sent\nNext: ${next}\n`);
-  else printJsonOrYaml(context, { wasLocked: false });
-  return ok(cctlExitCodes.done);
+  const text = `${name} is not locked; no key was sent\nNext: ${next}\n`;
+  return printOutcome(context, ok({ text, data: { wasLocked: false } }));
 }
 
 const formatLockedWarning = ({ pin, description }: LockedNodeClient, address: NodeApiEndpoint): string =>
@@ -130,13 +141,6 @@ const formatLockedWarning = ({ pin, description }: LockedNodeClient, address: No
     "  The recovery key is replaced once the node has booted.",
     "",
   ].join("\n");
-
-/** `--yes` does not answer this question, because binding makes the TPM trust this boot from now on. */
-async function askToBindToTpm({ io, hasYesFlag }: CctlContext): Promise<boolean> {
-  if (hasYesFlag) return false;
-  const question = "Bind the node to its TPM again, so that whatever booted now unlocks it without the key? [y/N] ";
-  return isYesReply(await io.ask?.(question));
-}
 
 interface UnlockChoices {
   readonly given: Secret | undefined;
@@ -225,7 +229,6 @@ async function queryBootedNode(
     const moved = await pinAndNameNode(context, { typed, target: target.value, fingerprint, chosen: undefined });
     if (!moved.ok) return moved;
   }
-  // With JSON output, the client would print each refusal of a node that is still starting.
   const client = await createNodeClient(context, typed);
   if (!client.ok) return client;
   const status = await client.value.get("/v1/node");

@@ -7,13 +7,12 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
 import { refuseIfStaleControllersReachable } from "../../../api/messages/stale-controllers.ts";
 import { printRestoredGrants } from "../../actions/restored-grants.ts";
-import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
-import { type NodeClient, createNodeClient } from "../../client/client.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
+import type { NodeClient } from "../../client/client.ts";
+import type { CctlCommand, CctlContext } from "../../cli/context.ts";
 import { readValidatedDocument } from "../../cli/document-file.ts";
 import { followOperation, listOperations, waitForNewBootstrap } from "../../shell/follow.ts";
-import { printJsonOrYaml } from "../../shell/print-response.ts";
+import { printIfText } from "../../shell/print-response.ts";
 import { sendRecoveryKeyIfNeeded } from "../../actions/recovery-key.ts";
 import { readClusterRecords } from "../../store/cluster-record.ts";
 import { isManagedMachine } from "../../store/managed-nodes.ts";
@@ -23,8 +22,15 @@ import { parseWorkloadTimeout, waitForWorkload, WORKLOAD_TIMEOUT_FLAG } from "./
 import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
 import { VOLUME_DATA_FLAG, readVolumeDataFlags } from "../../actions/volume-restore.ts";
 import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
-import { type VolumeDataSession, findRestoreToContinue, followVolumeData, planVolumeData } from "./volume-data.ts";
+import {
+  type PlanWithVolumeData,
+  type VolumeDataSession,
+  findRestoreToContinue,
+  followVolumeData,
+  planVolumeData,
+} from "./volume-data.ts";
 import { restorePlannedVolume } from "./volume.ts";
+import { type Change, type ChangeOutcome, runNodeChange } from "../../shell/change.ts";
 
 /** The time a slow machine may need from receiving its document to starting the first-boot operation. */
 const FIRST_BOOT_START_TIMEOUT_MS = 5 * 60_000;
@@ -44,10 +50,8 @@ export const restoreCommand: CctlCommand = {
   run: restore,
 };
 
-async function restore(
-  context: CctlContext,
-  { positionals, flags }: ParsedArguments,
-): Promise<Result<number, AppError>> {
+async function restore(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const { positionals, flags } = args;
   const [node = "", file = ""] = positionals;
   const timeoutMs = parseWorkloadTimeout(flags);
   if (!timeoutMs.ok) return timeoutMs;
@@ -58,21 +62,18 @@ async function restore(
   const config = flags.get("config");
   const document = config === undefined ? undefined : await readValidatedDocument(context, config, "new node");
   if (document?.ok === false) return document;
-  const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
-  const sent = await uploadBackup(client.value, file, plaintext.value);
-  if (!sent.ok) return sent;
-
-  const body: RestoreBody = {
-    sha256: sent.value,
-    ...(document === undefined ? {} : { document: document.value.text }),
-  };
-  const session = { context, client: client.value, node, volumeData: volumeData.value, timeoutMs: timeoutMs.value };
-  const earlier = await findRestoreToContinue(client.value, body);
-  if (earlier === undefined) return planAndRestore(session, file, body, flags.has("dry-run"));
-  context.io.err(`${client.value.label} already has this backup; the command continues that restore\n`);
-  if (context.output !== "text") printJsonOrYaml(context, earlier.answer);
-  return flags.has("dry-run") ? ok(cctlExitCodes.done) : followRestore(session, earlier.answer, earlier.operation);
+  return runNodeChange(context, args, async (client) => {
+    const sent = await uploadBackup(client, file, plaintext.value);
+    if (!sent.ok) return sent;
+    const body: RestoreBody = { sha256: sent.value, ...(document && { document: document.value.text }) };
+    const session = { context, client, node, volumeData: volumeData.value, timeoutMs: timeoutMs.value };
+    const earlier = await findRestoreToContinue(client, body);
+    if (earlier === undefined) return planRestore(session, file, body, flags.has("dry-run"));
+    context.io.err(`${client.label} already has this backup; the command continues that restore\n`);
+    const { answer: data, operation } = earlier;
+    const finish = () => followRestore(session, data, operation);
+    return ok({ text: "", data, question: undefined, execute: async () => ok({ text: "", data, finish }) });
+  });
 }
 
 interface RestoreSession extends VolumeDataSession {
@@ -87,33 +88,35 @@ async function isManagedByFile(context: CctlContext, { backup }: RestoreAnswer):
   return records.ok && records.value.some(({ record }) => isManagedMachine(record, backup.hostname));
 }
 
-async function planAndRestore(
+async function planRestore(
   session: RestoreSession,
   file: string,
   body: RestoreBody,
   isDryRun: boolean,
-): Promise<Result<number, AppError>> {
+): Promise<Result<Change, AppError>> {
   const { context, client, node } = session;
   const planned = await client.post("/v1/restore?dryRun=true", body);
   const withData = planned.ok ? await planVolumeData(session, body, planned.value.json) : planned;
   if (!withData.ok) return fail(withData.error.code, `cannot restore ${file}`, { cause: withData.error });
-  const { plan, volumeData, volumes } = withData.value;
-  const isText = context.output === "text";
+  const { plan, volumeData } = withData.value;
   const volumeLines = volumeData === undefined ? [] : listVolumeRestoreLines(volumeData, client.name);
-  if (isText) context.io.out(formatRestorePlan(client.label, plan, context.clock.nowMs(), volumeLines));
-  if (isDryRun) {
-    if (isText) context.io.out(formatRejoinInstructions(node, plan, await isManagedByFile(context, plan)));
-    else printJsonOrYaml(context, { ...plan, ...(volumeData && { volumeData }) });
-    return ok(cctlExitCodes.done);
-  }
+  const nextSteps = isDryRun ? formatRejoinInstructions(node, plan, await isManagedByFile(context, plan)) : "";
   const noStaleControllers = refuseIfStaleControllersReachable(plan.former.filter(({ isAnswering }) => isAnswering));
-  if (!noStaleControllers.ok) return noStaleControllers;
-  const agreed = await requireUserConfirmation(
-    context,
-    `Restore cluster ${plan.backup.cluster} to its state at ${plan.backup.at}`,
-  );
-  if (!agreed.ok) return agreed;
+  return ok({
+    text: formatRestorePlan(client.label, plan, context.clock.nowMs(), volumeLines) + nextSteps,
+    data: { ...plan, ...(volumeData && { volumeData }) },
+    error: noStaleControllers.ok ? undefined : noStaleControllers.error,
+    question: `Restore cluster ${plan.backup.cluster} to its state at ${plan.backup.at}`,
+    execute: () => startRestore(session, body, withData.value),
+  });
+}
 
+async function startRestore(
+  session: RestoreSession,
+  body: RestoreBody,
+  { plan, volumeData, volumes }: PlanWithVolumeData,
+): Promise<Result<ChangeOutcome, AppError>> {
+  const { context, client } = session;
   const keySent = await sendRecoveryKeyIfNeeded(context, client, body.document);
   if (!keySent.ok) return keySent;
   const before = await listOperations(client);
@@ -127,11 +130,15 @@ async function planAndRestore(
   const started = await client.post("/v1/restore", { ...body, ...(volumes && { volumes }) });
   if (!started.ok) return started;
   const answer = started.value.json;
-  if (!isText) printJsonOrYaml(context, { ...answer, ...(volumeData && { volumeData }) });
   const knownIds = before.value.map(({ id }) => id);
-  const id =
-    answer.operation === undefined ? await waitForFirstBootOperation(context, client, knownIds) : ok(answer.operation);
-  return id.ok ? followRestore(session, answer, id.value) : id;
+  async function finish(): Promise<Result<unknown, AppError>> {
+    const id =
+      answer.operation === undefined
+        ? await waitForFirstBootOperation(context, client, knownIds)
+        : ok(answer.operation);
+    return id.ok ? followRestore(session, answer, id.value) : id;
+  }
+  return ok({ text: "", data: { ...answer, ...(volumeData && { volumeData }) }, finish });
 }
 
 /** `operation` is undefined if it has already succeeded. */
@@ -139,21 +146,20 @@ async function followRestore(
   session: RestoreSession,
   answer: RestoreAnswer,
   operation: string | undefined,
-): Promise<Result<number, AppError>> {
+): Promise<Result<unknown, AppError>> {
   const { context, client, node } = session;
   const follow = async () => (operation === undefined ? ok(undefined) : followOperation(context, client, operation));
   const followed = await (answer.onto === "first-boot" && answer.volumeScope
     ? followVolumeData(session, follow)
     : follow());
   if (!followed.ok) return followed;
-  const [isText, isFileManaged] = [context.output === "text", await isManagedByFile(context, answer)];
-  if (isText)
-    context.io.out(`restored: the cluster is responding\n${formatRejoinInstructions(node, answer, isFileManaged)}`);
+  const isFileManaged = await isManagedByFile(context, answer);
+  printIfText(context, `restored: the cluster is responding\n${formatRejoinInstructions(node, answer, isFileManaged)}`);
   await printRestoredGrants(context, client);
   const running = await waitForWorkload(context, client, answer, session.timeoutMs);
   // Workers that are missing may be just what the file has to bring back.
-  if (isText && isFileManaged) context.io.out(CLUSTER_APPLY_NEXT_STEP);
-  return running.ok ? ok(cctlExitCodes.done) : running;
+  if (isFileManaged) printIfText(context, CLUSTER_APPLY_NEXT_STEP);
+  return running;
 }
 
 /** Waits for the first-boot operation, which a different process on the node starts, and returns its ID. */

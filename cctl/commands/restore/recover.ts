@@ -7,14 +7,13 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { readBackupKey } from "../../cli/backup-key.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
+import type { CctlCommand, CctlContext } from "../../cli/context.ts";
 import { refuseExistingFile, takeVerifiedBackup } from "../../actions/backup.ts";
 import { createNodeClient } from "../../client/client.ts";
 import { printRestoredGrants } from "../../actions/restored-grants.ts";
-import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
 import { findVolumeCopies } from "../../actions/find-volume-copies.ts";
 import { followOperation } from "../../shell/follow.ts";
-import { printJsonOrYaml } from "../../shell/print-response.ts";
+import { printIfText } from "../../shell/print-response.ts";
 import { explainTooOld } from "../../client/too-old.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import type { StrandedVolume } from "../../output/stranded-volumes.ts";
@@ -30,6 +29,7 @@ import {
 import { findRunningControllers, type Survivor } from "./survey.ts";
 import { uploadBackup, verifyAndDecrypt } from "./upload.ts";
 import { parseWorkloadTimeout, waitForWorkload, WORKLOAD_TIMEOUT_FLAG } from "./wait.ts";
+import { runChange } from "../../shell/change.ts";
 
 export const clusterRecoverCommand: CctlCommand = {
   words: ["cluster", "recover"],
@@ -50,19 +50,14 @@ export const clusterRecoverCommand: CctlCommand = {
   run: recoverCluster,
 };
 
-const printText = (context: CctlContext, text: string): void =>
-  void (context.output === "text" && context.io.out(text));
-
-async function recoverCluster(
-  context: CctlContext,
-  { positionals: [node = ""], flags, repeated }: ParsedArguments,
-): Promise<Result<number, AppError>> {
+async function recoverCluster(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const { positionals, flags, repeated } = args;
   const timeoutMs = parseWorkloadTimeout(flags);
   if (!timeoutMs.ok) return timeoutMs;
   const file = flags.get("backup-file");
   const available = file === undefined ? ok(undefined) : await refuseExistingFile(context, file, "--backup-file");
   if (!available.ok) return available;
-  const inspected = await inspectSurvivor(context, node);
+  const inspected = await inspectSurvivor(context, positionals[0] ?? "");
   if (!inspected.ok) return inspected;
   const survivor = inspected.value;
   const { client, status, others } = survivor;
@@ -72,31 +67,36 @@ async function recoverCluster(
   if (!alone.ok) return alone;
   const lookup = { controllers: [survivor], readKey: readBackupKey };
   const volumes = survivor.volumes && (await findVolumeCopies(context, lookup, survivor.volumes));
-  printText(context, formatRecoveryPlan(survivor, volumes));
   const summary = {
     hostname: status.hostname,
     former: others.map(({ name, address }) => ({ name, address })),
     volumes,
   };
-  if (flags.has("dry-run")) {
-    printText(context, `Next: ${escapeControlChars(formatRecoverCommand(survivor))}\n`);
-    if (context.output !== "text") printJsonOrYaml(context, { status: "planned", ...summary });
-    return ok(cctlExitCodes.done);
-  }
-  const off = checkAllNamedPoweredOff(survivor, poweredOff);
-  const agreed = off.ok ? await requireUserConfirmation(context, `Make ${client.name} the only controller`) : off;
-  if (!agreed.ok) return agreed;
-
-  const saved = await saveOldData(context, survivor, file);
-  if (!saved.ok) return saved;
-  const restored = await restoreOwnBackup(context, survivor, saved.value);
-  if (!restored.ok) return restored;
-  const managed = await findManagedNodes(context, [client.pin]);
-  printText(context, formatRecoveryNextSteps(survivor, restored.value, managed.ok && managed.value.length > 0));
-  if (context.output !== "text") printJsonOrYaml(context, { status: "restored", ...summary, file: saved.value });
-  await printRestoredGrants(context, client);
-  const running = await waitForWorkload(context, client, restored.value, timeoutMs.value);
-  return running.ok ? ok(cctlExitCodes.done) : running;
+  // A dry run needs no confirmation, and is how the operator learns the names. An incomplete list still fails it.
+  const isPreview = flags.has("dry-run") && poweredOff.length === 0;
+  const off = isPreview ? ok(undefined) : checkAllNamedPoweredOff(survivor, poweredOff);
+  const next = flags.has("dry-run") ? `Next: ${escapeControlChars(formatRecoverCommand(survivor))}\n` : "";
+  return runChange(context, args, {
+    text: formatRecoveryPlan(survivor, volumes) + next,
+    data: { status: off.ok ? "planned" : "refused", ...summary },
+    error: off.ok ? undefined : off.error,
+    question: `Make ${client.name} the only controller`,
+    async execute() {
+      const saved = await saveOldData(context, survivor, file);
+      if (!saved.ok) return saved;
+      const restored = await restoreOwnBackup(context, survivor, saved.value);
+      if (!restored.ok) return restored;
+      const managed = await findManagedNodes(context, [client.pin]);
+      return ok({
+        text: formatRecoveryNextSteps(survivor, restored.value, managed.ok && managed.value.length > 0),
+        data: { status: "restored", ...summary, file: saved.value },
+        async finish() {
+          await printRestoredGrants(context, client);
+          return waitForWorkload(context, client, restored.value, timeoutMs.value);
+        },
+      });
+    },
+  });
 }
 
 interface SurvivorWithVolumes extends Survivor {
@@ -109,7 +109,7 @@ async function inspectSurvivor(context: CctlContext, node: string): Promise<Resu
   const created = await createNodeClient(context, node);
   if (!created.ok) return created;
   const client = created.value;
-  printText(context, `checking ${client.name} and the other controllers for quorum; this can take a minute\n`);
+  printIfText(context, `checking ${client.name} and the other controllers for quorum; this can take a minute\n`);
   const [status, quorum] = await Promise.all([client.get("/v1/node"), client.get("/v1/restore/quorum")]);
   if (!status.ok) return status;
   if (!quorum.ok)
@@ -143,7 +143,7 @@ async function saveOldData(
 ): Promise<Result<string, AppError>> {
   const backup = await takeVerifiedBackup(context, client, { file });
   if (!backup.ok) return backup;
-  printText(context, `saved a copy of the old data as ${escapeControlChars(backup.value.file)}\n`);
+  printIfText(context, `saved a copy of the old data as ${escapeControlChars(backup.value.file)}\n`);
   return backup.value.manifest.withoutQuorum === true ? ok(backup.value.file) : hasQuorumFailure(client);
 }
 

@@ -16,7 +16,7 @@ export interface VolumeDataSession {
   readonly volumeData: VolumeDataOptions;
 }
 
-interface PlanWithVolumeData {
+export interface PlanWithVolumeData {
   readonly plan: RestoreAnswer;
   readonly volumeData?: VolumeRestorePlan;
   readonly volumes?: VolumeKeysBody;

@@ -5,11 +5,10 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import { formatSize } from "../../../lib/core/size.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
+import type { CctlCommand, CctlContext } from "../../cli/context.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
-import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
 import { followOperation } from "../../shell/follow.ts";
-import { printJsonOrYaml, printResponseUnlessText } from "../../shell/print-response.ts";
+import { printIfText } from "../../shell/print-response.ts";
 import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
 import {
   type VolumeDataOptions,
@@ -20,6 +19,7 @@ import {
 import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
 import { formatPlanSection } from "../../output/plan-section.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
+import { runNodeChange, printOutcome } from "../../shell/change.ts";
 
 export const volumeRestoreCommands: readonly CctlCommand[] = [
   {
@@ -93,44 +93,40 @@ async function listSnapshots(
     each.repository,
     describeSnapshot(each),
   ]);
-  if (context.output !== "text") printJsonOrYaml(context, { snapshots, warnings });
-  else if (rows.length === 0) context.io.out("no copies found\n");
-  else
-    context.io.out(formatAlignedTable(["SNAPSHOT", "TIME", "NAME", "SIZE", "CONSISTENCY", "REPOSITORY", "NOTE"], rows));
-  return ok(cctlExitCodes.done);
+  const table = formatAlignedTable(["SNAPSHOT", "TIME", "NAME", "SIZE", "CONSISTENCY", "REPOSITORY", "NOTE"], rows);
+  return printOutcome(
+    context,
+    ok({ text: rows.length === 0 ? "no copies found\n" : table, data: { snapshots, warnings } }),
+  );
 }
 
-async function restoreVolume(
-  context: CctlContext,
-  { positionals: [node = "", claim = ""], flags }: ParsedArguments,
-): Promise<Result<number, AppError>> {
+async function restoreVolume(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const [{ flags }, claim = ""] = [args, args.positionals[1]];
   const [options, target, snapshot] = [readVolumeDataFlags(flags), parseTarget(claim), flags.get("snapshot")];
   if (!options.ok) return options;
   if (!target.ok) return target;
   if (snapshot !== undefined && flags.has("empty")) return fail("usage", "pass either --snapshot or --empty");
   if (snapshot !== undefined && !/^[0-9a-f]{4,64}$/.test(snapshot))
     return fail("usage", `--snapshot expects an ID from \`cctl volume snapshots\`, got ${JSON.stringify(snapshot)}`);
-  const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
   const body = { target: target.value, snapshot, empty: flags.has("empty") };
-  const planned = await sendWithPasswords(context, options.value, (passwords) =>
-    client.value.post("/v1/volume-restore?dryRun=true", { ...body, passwords }),
-  );
-  if (!planned.ok) return planned;
-  const [item] = planned.value.json.items;
-  if (item === undefined) return fail("protocol", `${client.value.label} sent an empty plan`);
-  const lines = formatPlanSection("volume data", listVolumeRestoreLines(planned.value.json, client.value.name));
-  if (context.output === "text") context.io.out([`plan for ${client.value.label}`, ...lines, ""].join("\n"));
-  if (!flags.has("dry-run")) {
-    const question = chooseQuestion(item, snapshot !== undefined);
-    const agreed = question === undefined ? ok(undefined) : await requireUserConfirmation(context, question);
-    const restored = agreed.ok
-      ? await restorePlannedVolume(context, client.value, options.value, item, planned.value.passwords)
-      : agreed;
-    if (!restored.ok) return restored;
-  }
-  printResponseUnlessText(context, planned.value);
-  return ok(cctlExitCodes.done);
+  return runNodeChange(context, args, async (client) => {
+    const planned = await sendWithPasswords(context, options.value, (passwords) =>
+      client.post("/v1/volume-restore?dryRun=true", { ...body, passwords }),
+    );
+    if (!planned.ok) return planned;
+    const [item] = planned.value.json.items;
+    if (item === undefined) return fail("protocol", `${client.label} sent an empty plan`);
+    const lines = formatPlanSection("volume data", listVolumeRestoreLines(planned.value.json, client.name));
+    return ok({
+      text: [`plan for ${client.label}`, ...lines, ""].join("\n"),
+      response: planned.value,
+      question: chooseQuestion(item, snapshot !== undefined),
+      async execute() {
+        const restored = await restorePlannedVolume(context, client, options.value, item, planned.value.passwords);
+        return restored.ok ? ok({ text: "", response: planned.value }) : restored;
+      },
+    });
+  });
 }
 
 function chooseQuestion({ name, action, snapshot }: VolumeRestoreItem, isNamed: boolean): string | undefined {
@@ -156,7 +152,6 @@ export async function restorePlannedVolume(
     known,
   );
   const followed = started.ok ? await followOperation(context, client, started.value.json.operation ?? "") : started;
-  if (followed.ok && context.output === "text")
-    context.io.out(`${escapeControlChars(formatVolumeRestoreItem(item))}\n`);
+  if (followed.ok) printIfText(context, `${escapeControlChars(formatVolumeRestoreItem(item))}\n`);
   return followed;
 }

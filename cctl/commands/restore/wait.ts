@@ -10,6 +10,7 @@ import type { CctlContext } from "../../cli/context.ts";
 import { createProgressLine } from "../../shell/follow.ts";
 import { escapeControlChars, formatShortDuration } from "../../output/printable.ts";
 import { reconnectIntervalMs } from "../../client/read-stream.ts";
+import { printIfText } from "../../shell/print-response.ts";
 
 export const WORKLOAD_TIMEOUT_FLAG: FlagSpec = {
   name: "timeout",
@@ -35,10 +36,9 @@ export async function waitForWorkload(
   // A node with an earlier release does not check the workload.
   if (workloadTimeoutSeconds === undefined) return ok(undefined);
   const waitMs = timeoutMs ?? workloadTimeoutSeconds * 1000;
-  const print = (text: string): void => void (context.output === "text" && context.io.out(text));
-  print(`waiting up to ${formatShortDuration(waitMs / 1000)} for the Nodes and pods of the backup\n`);
+  printIfText(context, `waiting up to ${formatShortDuration(waitMs / 1000)} for the Nodes and pods of the backup\n`);
   const running = await waitForRestoredWorkload(context, client, waitMs);
-  if (running.ok) print(`finished: ${escapeControlChars(formatRunningWorkload(running.value))}\n`);
+  if (running.ok) printIfText(context, `finished: ${escapeControlChars(formatRunningWorkload(running.value))}\n`);
   return running;
 }
 
