@@ -3,23 +3,23 @@
  * there.
  */
 import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
-import { parseIp, isSameIpAddress } from "../../config/ip.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { formatNodeAddress, type NodeApiEndpoint } from "../../lib/core/node-address.ts";
-import { err, ok, type Result } from "../../lib/core/result.ts";
-import { isOperationFinished, type Operation } from "../../api/records.ts";
+import { type NodeApiEndpoint, formatNodeAddress } from "../../lib/core/node-address.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import { type Operation, isOperationFinished } from "../../api/records.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ResolvedNode } from "../store/pins.ts";
 import { withUnsavedNode } from "../store/store.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import {
-  formatOperationProgress,
-  operationToResult,
-  listOperations,
   createProgressLine,
+  formatOperationProgress,
+  listOperations,
+  operationToResult,
   sendConfirmWithProgress,
 } from "../shell/follow.ts";
-import { reconnectTimeoutMs, reconnectIntervalMs } from "../client/read-stream.ts";
+import { reconnectIntervalMs, reconnectTimeoutMs } from "../client/read-stream.ts";
+import { isOldAddress } from "./move-address.ts";
 
 /** A node that cctl does not reach at its new address within this time rolls back. */
 export const DEFAULT_MOVE_TIME_LIMIT = "5m";
@@ -61,16 +61,6 @@ export async function moveNode(
   const name = await updatePinnedAddress(context, move.target, move.place, move.plan);
   return name.ok ? ok({ operation: operation.value, name: name.value }) : name;
 }
-
-export const isOldAddress = ({ host }: NodeApiEndpoint, { move }: ApplyAnswer): boolean =>
-  move?.from !== undefined && parseIp(host) !== undefined && isSameIpAddress(host, move.from);
-
-/**
- * Returns where the node is reached after the move. A DNS name, a forwarded port or another interface's address is
- * assumed to still work.
- */
-export const addressAfterMove = (before: NodeApiEndpoint, plan: ApplyAnswer): NodeApiEndpoint =>
-  isOldAddress(before, plan) ? { ...before, host: plan.move?.to ?? before.host } : before;
 
 /**
  * Pins the node at its new address under the same name. The old address is forgotten, because another machine may get

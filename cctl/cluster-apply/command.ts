@@ -4,27 +4,29 @@ import type { ClusterFile } from "../../config/cluster/model.ts";
 import { parseDuration } from "../../config/duration.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
-import type { CctlCommand, CctlContext } from "../cli/context.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import { readSecretFlags, secretFlagSpec } from "../actions/secrets.ts";
+import { VOLUME_DATA_FLAG, readVolumeDataFlags } from "../actions/volume-restore.ts";
+import { BACKUP_KEY_FLAG } from "../cli/backup-key.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
 import { requireClusterFilePath, requiredClusterFileFlag } from "../cli/required-cluster-file.ts";
-import { readClusterFile } from "../nodes/cluster-file.ts";
-import { findClusterPins } from "../nodes/cluster-pins.ts";
-import { readSecretFlags, secretFlagSpec } from "../actions/secrets.ts";
 import { ensureOperatorCredentials } from "../commands/pki.ts";
+import { withChangeRecord } from "../engine/execute.ts";
 import { createProgressReporter } from "../engine/progress.ts";
 import { createChangeRecord } from "../engine/record.ts";
 import { buildMediaOverlay } from "../media/overlay.ts";
 import { formatMissingConsentWarning, pcr7ConsentFlag } from "../netboot/consent.ts";
 import type { NetbootServer } from "../netboot/model.ts";
+import { readClusterFile } from "../nodes/cluster-file.ts";
+import { findClusterPins } from "../nodes/cluster-pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
+import { printJsonOrYaml } from "../shell/print-response.ts";
 import { hasOtherRecordedMac } from "../store/cluster-select.ts";
 import { type ApplyOptions, applyClusterFile } from "./apply-file.ts";
-import { reportDeferredErrors } from "./plan/deferred-errors.ts";
-import { isNamedIn } from "./model.ts";
 import { REQUEST_FLAGS, readApplyRequest } from "./flags.ts";
-import { BACKUP_KEY_FLAG } from "../cli/backup-key.ts";
-import { VOLUME_DATA_FLAG, readVolumeDataFlags } from "../actions/volume-restore.ts";
+import { isNamedIn } from "./model.ts";
+import { reportDeferredErrors } from "./plan/deferred-errors.ts";
 
 export const clusterApplyCommand: CctlCommand = {
   words: ["cluster", "apply"],
@@ -70,6 +72,8 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (!volumeData.ok) return volumeData;
   const options = await readOptions(context, args);
   if (!options.ok) return options;
+  const secrets = await readSecretFlags(context, args);
+  if (!secrets.ok) return secrets;
   const credentials = await ensureOperatorCredentials(context);
   if (!credentials.ok) return credentials;
   const found = await findClusterPins(context, cluster.value);
@@ -87,13 +91,14 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
       return (record.get().machines[machine.name]?.isDocumentSent ?? pin !== undefined) ? (machine.mac ?? []) : [];
     }),
   );
-  const quiet: CctlContext = { ...context, output: "text", io: { ...context.io, out: () => undefined } };
   const wanted = cluster.value.machines.filter((machine) => !isNamedIn(request.value.skip, machine));
-  const netboot = await startNetbootIfAsked(quiet, args, { machines: wanted }, installedMacs);
+  const netboot = await startNetbootIfAsked(context, args, { machines: wanted }, installedMacs);
   if (!netboot.ok) return netboot;
   const report = createProgressReporter(context, [...wanted.map(({ name }) => name), ...request.value.remove]);
   const session = {
-    context: quiet,
+    context,
+    secretSources: { explicit: secrets.value, directory: file.value === "-" ? undefined : dirname(file.value) },
+    netboot: netboot.value,
     cluster: cluster.value,
     request: request.value,
     volumeData: volumeData.value,
@@ -107,32 +112,21 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
     waitMs,
     report,
   };
-  try {
-    return await applyClusterFile(context, { ...session, netboot: netboot.value }, options.value);
-  } finally {
-    await netboot.value?.close();
-  }
+  const result = await applyClusterFile(session, options.value).finally(() => netboot.value?.close());
+  const hint = session.changes.isEmpty() ? undefined : "fix the cause, then run the same command again to continue";
+  if (!result.ok) return err(withChangeRecord(result.error, session.changes, hint));
+  if (context.output === "text") context.io.out(result.value.text);
+  else printJsonOrYaml(context, result.value.data);
+  return ok(cctlExitCodes.done);
 }
 
-async function readOptions(context: CctlContext, args: ParsedArguments): Promise<Result<ApplyOptions, AppError>> {
-  const { flags } = args;
-  const file = flags.get("file") ?? "";
+async function readOptions(context: CctlContext, { flags }: ParsedArguments): Promise<Result<ApplyOptions, AppError>> {
   const kubeconfig = flags.get("kubeconfig");
   if (kubeconfig !== undefined && flags.has("no-kubeconfig"))
     return fail("usage", "--kubeconfig cannot be combined with --no-kubeconfig");
   const writable =
     kubeconfig === undefined ? ok(undefined) : await requireParentDirectory(context, kubeconfig, "--kubeconfig");
-  if (!writable.ok) return writable;
-  const explicit = await readSecretFlags(context, args);
-  if (!explicit.ok) return explicit;
-  return ok({
-    file,
-    kubeconfig,
-    skipsKubeconfig: flags.has("no-kubeconfig"),
-    isDryRun: flags.has("dry-run"),
-    explicit: explicit.value,
-    directory: file === "-" ? undefined : dirname(file),
-  });
+  return writable.ok ? ok({ kubeconfig, skipsKubeconfig: flags.has("no-kubeconfig") }) : writable;
 }
 
 async function startNetbootIfAsked(

@@ -42,6 +42,7 @@ export function readApplyRequest(args: ParsedArguments, cluster: ClusterFile): R
   return ok({
     command: formatCommand(args),
     file: flags.get("file") ?? "",
+    isDryRun: flags.has("dry-run"),
     grows: flags.has("grow"),
     changesTunnels: flags.has("tunnel"),
     remove: readNames(args, "remove"),

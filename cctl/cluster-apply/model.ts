@@ -2,12 +2,13 @@
 import type { PrepareVolumeRestoreBody, VolumeRestorePlan } from "../../api/volume-restore.ts";
 import type { ApplyAnswer, KubernetesNodeChange, ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
+import type { MachineFacts } from "../../config/cluster/render.ts";
 import type { Document } from "../../config/document.ts";
 import { type AppError, flattenError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { NodeApiEndpoint } from "../../lib/core/node-address.ts";
-import type { NodeClient } from "../client/client.ts";
 import type { SecretsByName } from "../actions/secrets.ts";
+import type { NodeClient } from "../client/client.ts";
 import type { ClusterMember, Known, NodeSnapshot, Phase, RunNode } from "../engine/model.ts";
 import type { RollingChangePhase } from "../engine/rolling-change.ts";
 import type { SharedChangePhase } from "../engine/shared-change.ts";
@@ -21,6 +22,7 @@ export interface ApplyRequest {
   readonly command: string;
   /** The path of the cluster file, as typed. */
   readonly file: string;
+  readonly isDryRun: boolean;
   readonly grows: boolean;
   readonly changesTunnels: boolean;
   readonly remove: ReadonlySet<string>;
@@ -61,10 +63,14 @@ export interface InspectedMachine extends FoundMachine, NodeSnapshot {
  */
 export type MachineAction = "set-up" | "continue" | "change" | "none" | "replace" | "move";
 
-export interface PlannedMachine extends InspectedMachine {
-  readonly action: MachineAction;
+export interface RenderedMachine extends InspectedMachine {
   readonly text: string;
   readonly document: Document;
+  readonly facts: MachineFacts;
+}
+
+export interface PlannedMachine extends RenderedMachine {
+  readonly action: MachineAction;
   /** The node's response to the dry run. Absent if it refused, or if its first boot is already under way. */
   readonly answer?: ApplyAnswer;
   /** What a controller changes on this worker's Node. Absent if there is nothing. */
@@ -130,8 +136,6 @@ export interface Departure extends RunNode {
   readonly volumes?: readonly StrandedVolume[];
   /** The request that resets the machine, and the response to its dry run. Absent if the machine does not respond. */
   readonly reset?: { readonly body: ResetBody; readonly plan: ResetAnswer };
-  /** What the cluster's record says under this name afterwards. */
-  readonly recordAfter: MachineRecord;
   readonly problems: readonly Finding[];
 }
 
@@ -148,11 +152,10 @@ export interface ClusterSnapshot {
   readonly departures: readonly Departure[];
   /** The reasons for refusing the plan that concern no single machine. */
   readonly problems: readonly Finding[];
-  /**
-   * True if another plan follows this one, because a machine is being set up with an earlier version of its document,
-   * or is reset or moved first.
-   */
-  readonly isPartial: boolean;
+  /** True if a machine is being set up with an earlier version of its document. */
+  readonly isUnfinished?: boolean;
+  /** The password that new controllers get for the virtual IP. */
+  readonly vrrpPassword?: string | undefined;
   /** True if the store knows another cluster of this name. */
   readonly isNameShared?: boolean;
 }
@@ -193,6 +196,8 @@ export type ApplyPhase =
 
 export interface ClusterPlan extends ClusterSnapshot {
   readonly phases: readonly ApplyPhase[];
+  /** Why another plan follows this one. Undefined if this is the last. */
+  readonly nextPlan: "move" | "reset" | "members-unknown" | "unfinished" | undefined;
 }
 
 export const isController = ({ machine }: Pick<FoundMachine, "machine">): boolean => machine.role !== "worker";
@@ -233,10 +238,6 @@ export function listUnlistedMembers({
   const listed = new Set(cluster.machines.map(({ name }) => name.toLowerCase()));
   return { ok: true, value: members.value.filter(({ name }) => !listed.has(name) && !request.remove.has(name)) };
 }
-
-/** True if machines are to leave, but no controller can list the members until a join has finished. */
-export const isDeparturePostponed = ({ request, members }: Pick<ClusterSnapshot, "request" | "members">): boolean =>
-  !members.ok && request.remove.size + request.replace.size > 0;
 
 /** Creates a reason for refusing a plan. `more` are further ways on, for other causes than the hint assumes. */
 export const planProblem = (code: string, message: string, hint: string, ...more: readonly string[]): Finding => ({

@@ -1,31 +1,31 @@
 /** Formats the plan and the result of `cctl cluster apply`. Control characters in text from the nodes are escaped. */
 import type { ApplyAnswer } from "../../api/wire.ts";
+import { type AppError, appError } from "../../lib/core/app-error.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
-import { type HubPeer, formatHubPeers } from "../output/hub-peers.ts";
-import { listVolumeRestoreLines } from "../output/volume-restore.ts";
 import { TWO_CONTROLLERS_NOTE } from "../cluster/controllers.ts";
-import { type RunNode, formatLabels } from "../engine/model.ts";
+import { formatLabels } from "../engine/model.ts";
+import type { ChangeRecord } from "../engine/record.ts";
 import { describeMediaTrust } from "../media/model.ts";
 import { formatClusterLabel } from "../output/cluster-label.ts";
 import { formatFirstBootPlan } from "../output/first-boot.ts";
+import { type HubPeer, formatHubPeers } from "../output/hub-peers.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
 import { formatStrandedVolumes } from "../output/stranded-volumes.ts";
-import { describeUnreachableVolumes } from "./plan/departure-volumes.ts";
-import { listStayingControllers } from "./plan/lint.ts";
+import { listVolumeRestoreLines } from "../output/volume-restore.ts";
 import {
   type ClusterPlan,
   type Departure,
   type PlannedMachine,
   type Trust,
-  isDeparturePostponed,
   isNamedIn,
   listSkippedMachines,
   listUnlistedMembers,
   needsFirstBoot,
 } from "./model.ts";
-import { hasMove } from "./plan/move.ts";
+import { describeUnreachableVolumes } from "./plan/departure-volumes.ts";
+import { listStayingControllers } from "./plan/lint.ts";
 import { canDrain } from "./plan/plan.ts";
 
 const SHARED_NAME_NOTE =
@@ -45,19 +45,18 @@ const toLines = (problems: readonly Finding[]): readonly string[] =>
 const isRefusing = ({ problems, answer }: PlannedMachine): boolean =>
   problems.length > 0 || (answer?.firstBoot?.problems.length ?? 0) > 0;
 
-/** Returns the machines that refuse the plan. */
-export const listRefusingNodes = ({ machines, departures }: ClusterPlan): readonly RunNode[] => [
-  ...machines.filter(isRefusing),
-  ...departures.filter(({ problems }) => problems.length > 0),
-];
+export function findPlanRefusal({ machines, departures, problems }: ClusterPlan): AppError | undefined {
+  const refusing = [...machines.filter(isRefusing), ...departures.filter((one) => one.problems.length > 0)];
+  if (refusing.length + problems.length === 0) return undefined;
+  return appError("refused", `the plan was refused${refusing.length === 0 ? "" : ` by ${formatLabels(refusing)}`}`);
+}
 
-export const isPlanRefused = (plan: ClusterPlan): boolean =>
-  plan.problems.length > 0 || listRefusingNodes(plan).length > 0;
+export const isPlanRefused = (plan: ClusterPlan): boolean => findPlanRefusal(plan) !== undefined;
 
 export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
   const { machines, departures } = plan;
   const accepting = machines.filter((one) => !isRefusing(one));
-  const isResetFirst = machines.some(({ action }) => action === "replace");
+  const isResetFirst = plan.nextPlan === "reset";
   const unchanged = accepting.filter(({ action, pending, needsReboot }) =>
     isResetFirst ? action !== "replace" : action === "none" && pending === undefined && needsReboot !== true,
   );
@@ -76,7 +75,7 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
     ...(isResetFirst ? [] : formatChanges(accepting, paint)),
     unchanged.length === 0
       ? []
-      : [`${plan.isPartial ? "left for the next plan" : "no change"}: ${formatNamesAndAddresses(unchanged)}`],
+      : [`${plan.nextPlan ? "left for the next plan" : "no change"}: ${formatNamesAndAddresses(unchanged)}`],
     listLeftAlone(plan),
     toLines(plan.problems).map((line) => paint(line, "red")),
     isPlanRefused(plan) ? [] : formatSteps(plan),
@@ -206,27 +205,20 @@ function listLeftAlone(plan: ClusterPlan): readonly string[] {
   ].map((line) => escapeControlChars(line));
 }
 
-export const formatLeftAlone = (plan: ClusterPlan): string =>
-  listLeftAlone(plan)
-    .map((line) => `${line}\n`)
-    .join("");
-
 /** A dry run has not checked the machines' health, so it does not speak of it. */
-export function formatResult(
-  plan: ClusterPlan,
-  outcome: "planned" | "unchanged" | "applied",
-  degraded: readonly string[] = [],
-): string {
+export function formatResult(plan: ClusterPlan, changes: ChangeRecord, degraded: readonly string[] = []): string {
   const count = plan.machines.length;
   const other = listSkippedMachines(plan).length === 0 ? "" : "other ";
-  const state = outcome === "planned" || degraded.length > 0 ? "in service" : "in service, healthy,";
+  const state = plan.request.isDryRun || degraded.length > 0 ? "in service" : "in service, healthy,";
   const exception =
     degraded.length === 0 ? "" : `, but ${degraded.join(", ")} ${degraded.length === 1 ? "is" : "are"} degraded`;
   const machines =
     count === 1
       ? `${other === "" ? "its" : "the other"} machine is ${state} and matches`
       : `${count === 2 ? "both" : `all ${count}`} ${other}machines are ${state} and match`;
-  return `cluster ${escapeControlChars(plan.cluster.name)}: ${outcome === "applied" ? "applied" : "no change"}; ${machines} the file${escapeControlChars(exception)}\n`;
+  const summary = `cluster ${plan.cluster.name}: ${changes.isEmpty() ? "no change" : "applied"}; ${machines} the file${exception}`;
+  const lines = [summary, ...indent(changes.isEmpty() ? [] : changes.format())].map((line) => escapeControlChars(line));
+  return `${[...lines, ...listLeftAlone(plan)].join("\n")}\n`;
 }
 
 /** The hub is known to have the right peers only if every machine responded through it, and none has left. */
@@ -242,17 +234,26 @@ export function formatPeersForHub({ cluster, machines, departures }: ClusterPlan
   ].join("");
 }
 
-function explainNextPlan(plan: ClusterPlan): string {
-  if (hasMove(plan)) return "plan again after the move, to make the other changes";
-  if (plan.machines.some(({ action }) => action === "replace"))
-    return "plan again after the reset, to join the cluster and to make the other changes";
-  return isDeparturePostponed(plan)
-    ? "plan again when the cluster's members are known, to remove or replace machines"
-    : "plan again, because the file or another machine has changed since these machines got their documents";
-}
+const NEXT_PLAN_STEPS = {
+  move: "plan again after the move, to make the other changes",
+  reset: "plan again after the reset, to join the cluster and to make the other changes",
+  "members-unknown": "plan again when the cluster's members are known, to remove or replace machines",
+  unfinished: "plan again, because the file or another machine has changed since these machines got their documents",
+};
 
-function listSteps(plan: ClusterPlan): readonly string[] {
-  return [...plan.phases.flatMap(({ steps }) => steps), ...(plan.isPartial ? [explainNextPlan(plan)] : [])];
+const listSteps = ({ phases, nextPlan }: ClusterPlan): readonly string[] =>
+  phases.flatMap(({ steps }) => steps).concat(nextPlan ? NEXT_PLAN_STEPS[nextPlan] : []);
+
+/** The question repeats what cannot be undone. */
+export function formatQuestion({ cluster, machines, departures, nextPlan }: ClusterPlan): string {
+  const disks = nextPlan === "reset" ? [] : machines.flatMap(({ answer }) => answer?.firstBoot?.disks ?? []);
+  const erased = disks.filter(({ effect }) => effect === "erased").length;
+  const reset = departures.filter((one) => one.reset !== undefined);
+  return [
+    `Apply this plan to cluster ${cluster.name}`,
+    ...(reset.length === 0 ? [] : [`reset ${formatLabels(reset)}`]),
+    ...(erased === 0 ? [] : [`erase the data on ${erased} ${erased === 1 ? "disk" : "disks"}`]),
+  ].join(", and ");
 }
 
 function formatSteps(plan: ClusterPlan): readonly string[] {

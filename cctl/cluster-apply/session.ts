@@ -3,6 +3,8 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import type { ClusterFile } from "../../config/cluster/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
+import type { SecretsByName } from "../actions/secrets.ts";
+import type { VolumeDataOptions } from "../actions/volume-restore.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { ReportProgress } from "../engine/progress.ts";
@@ -11,14 +13,13 @@ import type { NetbootServer } from "../netboot/model.ts";
 import type { OpenRecord } from "../store/open-cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import type { ApplyRequest, FoundMachine } from "./model.ts";
-import type { VolumeDataOptions } from "../actions/volume-restore.ts";
 
 export interface ApplySession {
-  /** The output format is always text, so that a node's refusal never ends up in the command's own JSON. */
   readonly context: CctlContext;
   readonly cluster: ClusterFile;
   readonly request: ApplyRequest;
   readonly volumeData: VolumeDataOptions;
+  readonly secretSources: SecretSources;
   readonly record: OpenRecord;
   /** What the run has changed so far, over all of its plans. */
   readonly changes: ChangeRecord;
@@ -46,3 +47,10 @@ export const interruptedFailure = (): Result<never, AppError> =>
   fail("interrupted", "interrupted; the machines go on with what they have already started", {
     hint: "run the same command again to continue",
   });
+
+export interface SecretSources {
+  /** The secrets from `--secret`. */
+  readonly explicit: SecretsByName;
+  /** The directory of the cluster file. Absent for standard input. */
+  readonly directory: string | undefined;
+}

@@ -13,6 +13,7 @@ export function explainIfTunnelsUnsupported(error: AppError, { label, name }: No
   if (!isUnknownBodyField(error, "tunnel")) return error;
   return appError("too-old", `${label} runs an older release that cannot change its tunnels while in service`, {
     hint: `upgrade it first: cctl upgrade ${name} BUNDLE`,
+    ...(error.refusal && { refusal: error.refusal }),
   });
 }
 

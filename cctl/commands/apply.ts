@@ -3,39 +3,42 @@
  * the end.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
-import { printResponse, printJsonOrYaml } from "../shell/print-response.ts";
-import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
+import { printJsonOrYaml, printResponse } from "../shell/print-response.ts";
+import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
-import { promptToKeepChange, refuseIfChangePending, waitForApplyPendingOrDone } from "../actions/confirm.ts";
+import {
+  pendingChangeFromOutcome,
+  promptToKeepChange,
+  refuseIfChangePending,
+  waitForApplyPendingOrDone,
+} from "../actions/confirm.ts";
 import { sendFirstDocument } from "../actions/first-document.ts";
-import { followOperation, type NodeApiWriteOutcome, sendWriteWithProgress } from "../shell/follow.ts";
+import { type NodeApiWriteOutcome, followOperation, sendWriteWithProgress } from "../shell/follow.ts";
 import { sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import {
+  type SecretsByName,
+  collectSecretsNextToDocument,
   explainIfSecretsUnsupported,
   readSecretFlags,
   secretFlagSpec,
-  type SecretsByName,
-  collectSecretsNextToDocument,
 } from "../actions/secrets.ts";
 import { explainIfTunnelsUnsupported, failIfRolledBack, formatNewTunnelKeys } from "./apply-tunnel.ts";
 import { rollOutDocumentToControllers } from "../cluster/apply.ts";
-import { formatMissingInstallWarning } from "../output/first-boot.ts";
 import { formatOperationDetails } from "../output/lists.ts";
 import {
+  findChangedSecretWarnings,
+  formatApplyPlan,
   formatApplyResult,
   formatConfigStatus,
   listLockoutRiskFields,
-  formatApplyPlan,
-  findChangedSecretWarnings,
 } from "../output/plan.ts";
-import { pendingChangeFromOutcome } from "../actions/confirm.ts";
 import { controllerFlag, prepareTaintsStep } from "./apply-taints.ts";
 import { selectChartFilesToSend } from "../cli/chart-files.ts";
+import { confirmPlan, runChange } from "../shell/change.ts";
 
 const ownPatchFlag: FlagSpec = {
   name: "own-patch",
@@ -119,10 +122,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const planWith = (secrets: SecretsByName) => client.value.post("/v1/config?dryRun=true", withSecrets(secrets));
   const firstPlan = await planWith(explicit.value);
   if (!firstPlan.ok)
-    return {
-      ok: false,
-      error: explainIfTunnelsUnsupported(explainIfSecretsUnsupported(firstPlan.error, label), client.value),
-    };
+    return err(explainIfTunnelsUnsupported(explainIfSecretsUnsupported(firstPlan.error, label), client.value));
   const { status, missingSecrets = [] } = firstPlan.value.json;
   const isDryRun = args.flags.has("dry-run");
   if (!isDryRun && status === "unchanged") {
@@ -160,14 +160,11 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
       hint,
     });
   }
-  // With JSON or YAML output, standard output must hold only the apply's response, so the plan goes to stderr for the
-  // prompt.
-  if (context.output === "text") context.io.out(formatApplyPlan(plan, label, context.paint));
-  else if (context.io.ask !== undefined && !context.hasYesFlag) {
-    context.io.err(formatApplyPlan(plan, label, context.paint));
-  } else context.io.err(formatMissingInstallWarning(plan.firstBoot, context.paint));
   const secretsNote = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
-  const agreed = await requireUserConfirmation(context, `Apply this plan${secretsNote} to ${label}`);
+  const agreed = await confirmPlan(context, {
+    text: formatApplyPlan(plan, label, context.paint),
+    question: `Apply this plan${secretsNote} to ${label}`,
+  });
   if (!agreed.ok) return agreed;
   if (isUnchanged && taints.value !== undefined) {
     if (context.output !== "text") printJsonOrYaml(context, plan);
@@ -236,21 +233,17 @@ async function applySecrets(context: CctlContext, args: ParsedArguments): Promis
   if (!client.ok) return client;
   const { label } = client.value;
   const names = Object.keys(secrets.value).join(", ");
-  if (args.flags.has("dry-run")) {
-    context.io.out(`would send these secrets to ${label}: ${names}\n`);
-    return ok(cctlExitCodes.done);
-  }
-  const agreed = await requireUserConfirmation(context, `Send the secrets ${names} to ${label}`);
-  if (!agreed.ok) return agreed;
-  const body: ApplyBody = { secrets: secrets.value };
-  const result = await client.value.post("/v1/config", body);
-  if (!result.ok) return { ok: false, error: explainIfSecretsUnsupported(result.error, label) };
-  printResponse(context, result.value, ({ status }) =>
-    status === "applied"
-      ? `secrets stored: ${names}; the node now continues with them\n`
-      : `secrets stored: ${names}\n`,
-  );
-  return ok(cctlExitCodes.done);
+  return runChange(context, args, {
+    text: `${args.flags.has("dry-run") ? "would" : "will"} send these secrets to ${label}: ${names}\n`,
+    data: { status: "planned", secrets: Object.keys(secrets.value) },
+    question: `Send the secrets ${names} to ${label}`,
+    async execute() {
+      const sent = await client.value.post("/v1/config", { secrets: secrets.value });
+      if (!sent.ok) return err(explainIfSecretsUnsupported(sent.error, label));
+      const next = sent.value.json.status === "applied" ? "; the node now continues with them" : "";
+      return ok({ text: `secrets stored: ${names}${next}\n`, response: sent.value });
+    },
+  });
 }
 
 async function fetchPreviousDocument(client: NodeClient): Promise<Result<string, AppError>> {

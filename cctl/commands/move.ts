@@ -6,18 +6,20 @@ import { API_PORT, type ApplyAnswer, type ApplyBody } from "../../api/wire.ts";
 import { parseIp } from "../../config/ip.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatNodeAddress, parseNodeAddress } from "../../lib/core/node-address.ts";
-import { ok, type Result } from "../../lib/core/result.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
+import { printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../actions/confirm.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
-import { DEFAULT_MOVE_TIME_LIMIT, addressAfterMove, moveNode, planNodeMove } from "../actions/move-node.ts";
+import { DEFAULT_MOVE_TIME_LIMIT, moveNode, planNodeMove } from "../actions/move-node.ts";
 import { mapConcurrently } from "../nodes/many-nodes.ts";
 import { readClusterId } from "../nodes/same-cluster.ts";
 import { formatEscapedLines } from "../output/printable.ts";
 import { formatApplyPlan } from "../output/plan.ts";
-import { runChange } from "../shell/change.ts";
+import { addressAfterMove } from "../actions/move-address.ts";
 
 export const clusterMoveCommand: CctlCommand = {
   words: ["cluster", "move"],

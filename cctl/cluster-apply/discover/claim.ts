@@ -9,20 +9,19 @@ import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app
 import { type NodeApiEndpoint, formatNodeAddress } from "../../../lib/core/node-address.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
-import { createNodeClient } from "../../client/client.ts";
-import { obtainVerifiedFingerprint } from "../../shell/fingerprint.ts";
 import { POLL_INTERVAL_MS } from "../../cluster/join.ts";
 import { claimNode, readOperatorCa } from "../../commands/enroll.ts";
 import { sendRevocationsAfterClaim } from "../../commands/revocation/revoke.ts";
 import { proveBootedFromMedia } from "../../media/prove.ts";
+import { mapConcurrently } from "../../nodes/many-nodes.ts";
+import { obtainVerifiedFingerprint } from "../../shell/fingerprint.ts";
 import { findRecordedPin } from "../../store/cluster-select.ts";
 import type { PinnedNode } from "../../store/pins.ts";
 import { withUnsavedNode } from "../../store/store.ts";
-import { explainMissingRoute, probeRoutesToMachine } from "./hub-locate.ts";
-import { type Responder, probeAddresses, probeFormerAddresses } from "./locate.ts";
 import { type ApplyRequest, type FoundMachine, type Trust, isNamedIn } from "../model.ts";
 import { type ApplySession, interruptedFailure } from "../session.ts";
-import { mapConcurrently } from "../../nodes/many-nodes.ts";
+import { explainMissingRoute, probeRoutesToMachine } from "./hub-locate.ts";
+import { type Responder, connectToMachine, probeAddresses, probeFormerAddresses } from "./locate.ts";
 
 interface Sighting {
   readonly machine: ClusterMachine;
@@ -59,21 +58,15 @@ export async function findAndClaimMachines(session: ApplySession): Promise<Resul
         hint: "correct their address or mac in the cluster file",
       });
     }
-    const pin = toPin(responder);
-    // Until savePins has run, the name may belong to another node, so hints must use the address.
-    const store = withUnsavedNode(session.context.store, {
-      address: responder.address,
-      pinned: { ...pin, name: machine.name },
-      isNameShared: true,
-    });
-    const context = { ...session.context, store };
     const saved = await saveFirstTrust(session, machine, responder, trust);
-    const client = saved.ok ? await createNodeClient(context, pin.address) : saved;
-    if (!client.ok) return client;
-    const one = { machine, trust, pin, client: client.value };
-    const claimed = await claimIfUnclaimed({ ...session, context }, one, responder.address);
+    const connected = saved.ok ? await connectToMachine(session, machine, responder) : saved;
+    if (!connected.ok) return connected;
+    const one = { machine, trust, ...connected.value };
+    const claimed = await claimIfUnclaimed(session, one, responder.address);
     if (!claimed.ok) return claimed;
-    if (trusted.value.isNewlyProven === true) await sendRevocationsAfterClaim(context, pin);
+    const store = withUnsavedNode(session.context.store, { address: responder.address, pinned: one.pin });
+    if (claimed.value || trusted.value.isNewlyProven)
+      await sendRevocationsAfterClaim({ ...session.context, store }, one.pin);
     found.set(responder.fingerprint, one);
   }
   // The operator may have typed the address of a known node.
@@ -207,13 +200,14 @@ async function trustByConsole(session: ApplySession, sighting: Sighting): Promis
   return ok({ ...sighting, responder: { address, fingerprint: fingerprint.value }, trust: { kind: "console" } });
 }
 
+/** Returns true if the machine was unclaimed. */
 async function claimIfUnclaimed(
   { context, report }: ApplySession,
   { machine, pin, client }: FoundMachine,
   address: NodeApiEndpoint,
-): Promise<Result<unknown, AppError>> {
+): Promise<Result<boolean, AppError>> {
   const health = await client.get("/v1/health");
-  if (health.ok || health.error.code !== "claim-first") return health;
+  if (health.ok || health.error.code !== "claim-first") return health.ok ? ok(false) : health;
   const authority = await readOperatorCa(context);
   if (!authority.ok) return authority;
   const { io } = context;
@@ -222,9 +216,8 @@ async function claimIfUnclaimed(
   const claim = { address, fingerprint: pin.fingerprint, operatorCa: authority.value };
   const claimed = await claimNode({ ...context, hasYesFlag: false }, claim);
   if (claimed.ok) {
-    await sendRevocationsAfterClaim(context, pin);
     report(machine.name, "claimed");
-    return claimed;
+    return ok(true);
   }
   return fail(claimed.error.code, `failed to claim ${machine.name}`, {
     cause: { code: claimed.error.code, message: claimed.error.message },

@@ -4,17 +4,15 @@ import { getMachineEndpoint } from "../../../config/cluster/model.ts";
 import { findClosestWord } from "../../../config/names.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../../lib/core/result.ts";
-import { createNodeClient } from "../../client/client.ts";
-import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { explainResetRefusal } from "../../actions/reset-node.ts";
+import { createNodeClient } from "../../client/client.ts";
 import { type ClusterMember, type Known, type NodeSnapshot, runsControlPlane } from "../../engine/model.ts";
 import { callAnyController } from "../../engine/quorum.ts";
-import type { MachineRecord } from "../../store/cluster-record.ts";
+import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { findRecordedPin } from "../../store/cluster-select.ts";
 import { type PinnedNode, nodeHasName, stripNodeNameFromError } from "../../store/pins.ts";
-import { inspectWhenIdle } from "./inspect.ts";
-import { MEMBERS_UNKNOWN_HINT, lintPendingChange, listStayingControllers } from "../plan/lint.ts";
 import {
+  type ClusterSnapshot,
   type Departure,
   type InspectedMachine,
   type PlannedMachine,
@@ -22,14 +20,15 @@ import {
   planProblem,
   problemFromError,
 } from "../model.ts";
+import { MEMBERS_UNKNOWN_HINT, lintPendingChange, listStayingControllers } from "../plan/lint.ts";
 import { findMemberOfName, findOtherMachineOfName } from "../plan/select.ts";
 import type { ApplySession } from "../session.ts";
+import { inspectWhenIdle } from "./inspect.ts";
 
 /** Kubernetes reports a Node as Ready for up to about a minute after its kubelet has stopped. */
 const MIN_DEATH_WAIT_MS = 90_000;
 /** With these errors the machine is off, has been reset or replaced, or waits for the key of its system disk. */
 const SILENT_CODES: readonly AppError["code"][] = ["unreachable", "wrong-peer", "locked"];
-const LEFT_SERVICE: MachineRecord = { wasInService: false, isDocumentSent: false };
 
 /** Lists the members that the file no longer has, or in whose place it has another machine. */
 export async function findDepartures(
@@ -72,7 +71,9 @@ async function findDeparture(
   if (!pins.ok) return pins;
   const [recordedName = name, entry] =
     Object.entries(record.get().machines).find(([key]) => key.toLowerCase() === name) ?? [];
-  const others = pins.value.filter((pin) => machines.every((one) => one.pin.fingerprint !== pin.fingerprint));
+  const others = pins.value.filter(({ address, fingerprint }) =>
+    machines.every(({ pin }) => pin.fingerprint !== fingerprint && pin.address !== address),
+  );
   const recorded = findRecordedPin(others, record.get(), { name: recordedName });
   const namesakes = others.filter((pin) => pin !== recorded && nodeHasName(pin, name));
   const clusterId = machines.find((one) => runsControlPlane(one) && one.status.clusterID)?.status.clusterID;
@@ -114,11 +115,11 @@ async function findDeparture(
   };
   const problems = live === undefined ? [] : lintPendingChange(live);
   const label = flag === "replace" ? `the old ${name}` : name;
-  return ok([{ ...live, label, name, flag, member, pin, traces, isDown: false, recordAfter: LEFT_SERVICE, problems }]);
+  return ok([{ ...live, label, name, flag, member, pin, traces, isDown: false, problems }]);
 }
 
 /** Describes a machine of the file that is reset, and then joins again. */
-export const toDepartureInPlace = (one: PlannedMachine, members: Known<readonly ClusterMember[]>): Departure => ({
+const toDepartureInPlace = (one: PlannedMachine, members: Known<readonly ClusterMember[]>): Departure => ({
   label: one.label,
   client: one.client,
   status: one.status,
@@ -128,7 +129,6 @@ export const toDepartureInPlace = (one: PlannedMachine, members: Known<readonly 
   pin: one.pin,
   traces: {},
   isDown: false,
-  recordAfter: { wasInService: false },
   problems: members.ok
     ? []
     : [
@@ -143,9 +143,11 @@ export const toDepartureInPlace = (one: PlannedMachine, members: Known<readonly 
 /** Has each machine that responds dry-run its reset, and has the cluster confirm that each of the others is down. */
 export async function checkDepartures(
   session: ApplySession,
-  machines: readonly PlannedMachine[],
-  departures: readonly Departure[],
+  { machines, members }: Pick<ClusterSnapshot, "machines" | "members">,
+  leaving: readonly Departure[],
 ): Promise<readonly Departure[]> {
+  const inPlace = machines.filter(({ action }) => action === "replace");
+  const departures = [...leaving, ...inPlace.map((one) => toDepartureInPlace(one, members))];
   const controllers = listStayingControllers({ machines });
   // lintLastController refuses such a plan, and a reset's own refusal would only advise destroying the cluster.
   if (controllers.length === 0) return departures;

@@ -3,9 +3,9 @@ import { ok } from "../../../lib/core/result.ts";
 import { checkClusterFileOffline } from "../../../offline/check-cluster-file.ts";
 import { deriveWireguardPublicKey, wireguardPrivateKeyFromBytes } from "../../../wireguard/key.ts";
 import type { ClusterMember } from "../../engine/model.ts";
-import { type RenderedMachine, renderDocuments } from "./documents.ts";
-import type { Departure, InspectedMachine } from "../model.ts";
+import type { Departure, InspectedMachine, RenderedMachine } from "../model.ts";
 import type { ApplySession } from "../session.ts";
+import { renderDocuments } from "./documents.ts";
 
 const HEAD = `all: { cluster: { name: shop, endpoint: 192.0.2.100 }, firewall: { operators: [198.51.100.0/24] } }
 controllers: { ha: { enabled: true, virtualIP: 192.0.2.100/24, unicastPeers: auto } }

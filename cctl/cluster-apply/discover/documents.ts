@@ -15,25 +15,18 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { formatFinding } from "../../../lib/core/finding.ts";
 import { type Result, collectResults, ok } from "../../../lib/core/result.ts";
 import type { ClusterMember } from "../../engine/model.ts";
-import type { MachineRecord } from "../../store/cluster-record.ts";
+import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import {
   type ClusterSnapshot,
   type Departure,
   type InspectedMachine,
+  type RenderedMachine,
   isNamedIn,
   listSkippedControllers,
   listSkippedMachines,
   listUnlistedMembers,
 } from "../model.ts";
-import { isBeingSetUp } from "../plan/select.ts";
 import type { ApplySession } from "../session.ts";
-import { mapConcurrently } from "../../nodes/many-nodes.ts";
-
-export interface RenderedMachine extends InspectedMachine {
-  readonly text: string;
-  readonly document: Document;
-  readonly facts: MachineFacts;
-}
 
 /** The machines that the documents must go on knowing although this run does not see them, and those that leave. */
 interface OtherMachines {
@@ -105,22 +98,6 @@ const findLanHost = (
   address === undefined || isInHubNetwork(cluster.hub?.network, address)
     ? record.get().machines[name]?.host
     : getMachineEndpoint({ address })?.host;
-
-/** Returns the entry that identifies the machine in the cluster's record. */
-export function toMachineRecord(one: RenderedMachine): MachineRecord {
-  const { host, meshAddress, meshPublicKey } = one.facts;
-  return {
-    fingerprint: one.pin.fingerprint,
-    address: one.machine.address,
-    mac: one.machine.mac,
-    ...(host && { host }),
-    ...(meshAddress && { meshAddress }),
-    ...(meshPublicKey && { meshPublicKey }),
-    isDocumentSent: one.status.setup?.isLive !== true || isBeingSetUp(one),
-    hasJoin: one.document.join !== undefined,
-    wasInService: one.status.bootstrapped,
-  };
-}
 
 type ParsedText = Pick<RenderedMachine, "text" | "document">;
 

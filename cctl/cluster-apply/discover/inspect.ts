@@ -5,15 +5,15 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import type { NodeClient } from "../../client/client.ts";
-import { formatOperationProgress } from "../../shell/follow.ts";
-import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { POLL_INTERVAL_MS } from "../../cluster/join.ts";
 import type { Known, NodeSnapshot } from "../../engine/model.ts";
 import { findOpenOperation, inspectNode } from "../../engine/snapshot.ts";
+import { mapConcurrently } from "../../nodes/many-nodes.ts";
+import { formatOperationProgress } from "../../shell/follow.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
 import type { FoundMachine, InspectedMachine } from "../model.ts";
-import { type ApplySession, interruptedFailure } from "../session.ts";
 import { longestAddonTimeoutMs } from "../plan/health.ts";
+import type { ApplySession } from "../session.ts";
 
 /** An apply may wait twelve minutes for Helm, after it has restarted k0s. */
 const MIN_OPERATION_WAIT_MS = 20 * 60_000;
@@ -33,7 +33,7 @@ export async function inspectMachines(
       cause: stripNodeNameFromError(client.label, node.error),
     });
   });
-  return session.context.io.signal.aborted ? interruptedFailure() : collectResults(inspected);
+  return collectResults(inspected);
 }
 
 /** Inspects a node. One that is running an operation is inspected again when that has ended. */

@@ -2,10 +2,13 @@
 import { type ClusterMachine, getMachineEndpoint, listLinkAddresses } from "../../../config/cluster/model.ts";
 import { getTreeValue } from "../../../config/cluster/tree.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../../../lib/core/node-address.ts";
+import { ok } from "../../../lib/core/result.ts";
+import { createNodeClient } from "../../client/client.ts";
+import type { Known } from "../../engine/model.ts";
 import { findRecordedPin, hasOtherRecordedMac } from "../../store/cluster-select.ts";
-import type { PinnedNode } from "../../store/pins.ts";
+import { type PinnedNode, type ResolvedNode, isNameShared } from "../../store/pins.ts";
+import { withUnsavedNode } from "../../store/store.ts";
 import { type FoundMachine, isNamedIn } from "../model.ts";
-import { savePins } from "./save-pins.ts";
 import type { ApplySession } from "../session.ts";
 
 const PROBE_TIMEOUT_MS = 5_000;
@@ -74,20 +77,24 @@ export async function probeAddresses(
   return (await Promise.all(probes)).flat().toSorted((a, b) => Number(a.isLocked) - Number(b.isLocked));
 }
 
-/** Looks for a machine that stopped responding at its other addresses. Its fingerprint identifies it there. */
-export async function followMovedMachine<T extends FoundMachine>(
-  session: ApplySession,
-  found: T,
-): Promise<T | undefined> {
-  const others = listCandidateAddresses(session, found.machine, []).filter(
-    (address) => formatNodeAddress(address) !== found.pin.address,
-  );
-  const moved = (await probeAddresses(session, others)).find(
-    ({ fingerprint }) => fingerprint === found.pin.fingerprint,
-  );
-  if (moved === undefined) return undefined;
-  const saved = await savePins(session, [
-    { ...found, pin: { ...found.pin, address: formatNodeAddress(moved.address) } },
-  ]);
-  return saved.ok ? saved.value[0] : undefined;
+/** Creates a client for a trusted responder, which need not be in the local node list yet. */
+export async function connectToMachine(
+  { context, cluster, record, clients }: ApplySession,
+  machine: ClusterMachine,
+  { address, fingerprint }: Responder,
+): Promise<Known<Pick<FoundMachine, "pin" | "client">>> {
+  const pins = await context.store.nodes();
+  if (!pins.ok) return pins;
+  const pin = { address: formatNodeAddress(address), fingerprint };
+  const named = pins.value.filter((each) => each.fingerprint === fingerprint && each.name !== undefined);
+  const here = named.find((each) => each.address === pin.address);
+  // A known node keeps its local name, unless it never got its document or the name is another machine's in the file.
+  const known = (here ?? named[0])?.name ?? machine.name;
+  const isDraft = record.get().machines[known]?.isDocumentSent === false;
+  const name = isDraft || cluster.machines.some((each) => each.name === known) ? machine.name : known;
+  const needsAddress = here?.name !== name || isNameShared(pins.value, name);
+  const node: ResolvedNode = { address, pinned: { ...pin, name }, ...(needsAddress && { isNameShared: true }) };
+  const client = await createNodeClient({ ...context, store: withUnsavedNode(context.store, node) }, pin.address);
+  if (client.ok) clients.set(machine.name, client.value);
+  return client.ok ? ok({ pin, client: client.value }) : client;
 }

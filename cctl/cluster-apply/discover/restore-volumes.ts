@@ -1,21 +1,17 @@
-/** Gives a machine that joins in another's place the data of that machine's volumes and named directories. */
+/** Finds the volume data that a machine gets when it joins in another's place. */
 import type { ClusterVolumesAnswer } from "../../../api/volume-restore.ts";
 import { listReferencedSecretFiles } from "../../../config/secret-files.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
-import type { NodeClient } from "../../client/client.ts";
-import { mapConcurrently } from "../../nodes/many-nodes.ts";
-import { sendWithPasswords, unlockVolumesDuring } from "../../actions/volume-restore.ts";
-import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
+import { sendWithPasswords } from "../../actions/volume-restore.ts";
 import { runsControlPlane } from "../../engine/model.ts";
 import { callAnyController } from "../../engine/quorum.ts";
+import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { type ClusterSnapshot, type PlannedMachine, isNamedIn, problemFromError } from "../model.ts";
 import type { ApplySession } from "../session.ts";
 
-const backsUpVolumes = ({ document }: PlannedMachine): boolean => document.backup?.volumes !== undefined;
-
 const mayRestore = (one: PlannedMachine): boolean =>
-  one.action === "set-up" && one.problems.length === 0 && backsUpVolumes(one);
+  one.action === "set-up" && one.problems.length === 0 && one.document.backup?.volumes !== undefined;
 
 /**
  * Plans a restore for each joining machine that `--replace` names or that volumes are bound to. The second condition
@@ -55,29 +51,4 @@ export async function planVolumeRestores(
     const planned = listed.ok ? await plan(one, listed.value.json) : listed;
     return planned.ok ? planned.value : { ...one, problems: [problemFromError(planned.error)] };
   });
-}
-
-/** Comes before the machine's document, which starts its first boot. */
-export const prepareVolumeRestore = async ({
-  client,
-  volumeRestore,
-}: PlannedMachine): Promise<Result<unknown, AppError>> =>
-  volumeRestore === undefined ? ok(undefined) : client.post("/v1/volume-restore/prepare", volumeRestore.body);
-
-/** Follows a first boot, unlocks the copies for it, and reports what it has restored. An earlier run may have planned that. */
-export async function followWithVolumeRestore(
-  { context, volumeData, report }: ApplySession,
-  locate: () => PlannedMachine,
-  follow: () => Promise<Result<NodeClient, AppError>>,
-): Promise<Result<NodeClient, AppError>> {
-  if (!backsUpVolumes(locate())) return follow();
-  const followed = await unlockVolumesDuring(context, volumeData, () => locate().client, follow);
-  if (!followed.ok) return followed;
-  const status = await followed.value.get("/v1/volume-restore");
-  const { name } = followed.value;
-  const lines = status.ok
-    ? listVolumeRestoreLines(status.value.json, name, "done")
-    : [`failed to read which volumes were restored; see cctl events ${name}`];
-  for (const line of lines) report(locate().machine.name, line);
-  return followed;
 }

@@ -1,36 +1,34 @@
 /** Supplies the secret files that the machines' documents refer to. */
 import { join } from "node:path";
+import { isChartFileName, listChartFiles } from "../../../config/chart-files.ts";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef } from "../../../config/secret-files.ts";
 import { type AppError, fail, hasErrorCode } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
-import type { CctlContext } from "../../cli/context.ts";
-import { type SecretsByName, readSecretFileToSend } from "../../actions/secrets.ts";
-import { isUnknownRoute } from "../../client/too-old.ts";
-import type { RenderedMachine } from "./documents.ts";
-import { isGrowingController } from "../plan/grow.ts";
-import { type InspectedMachine, isController, isNamedIn } from "../model.ts";
-import type { ApplySession } from "../session.ts";
+import { readSecretFileToSend } from "../../actions/secrets.ts";
 import { readLocalChartFiles } from "../../cli/chart-files.ts";
-import { isChartFileName, listChartFiles } from "../../../config/chart-files.ts";
+import type { CctlContext } from "../../cli/context.ts";
+import { isUnknownRoute } from "../../client/too-old.ts";
+import {
+  type ClusterSnapshot,
+  type InspectedMachine,
+  type RenderedMachine,
+  isController,
+  isNamedIn,
+} from "../model.ts";
+import { isGrowingController } from "../plan/grow.ts";
+import type { ApplySession, SecretSources } from "../session.ts";
 
 /** VRRP uses at most eight characters. 64 symbols make each of them uniformly random. */
 const PASSWORD_ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._";
 const PASSWORD_LENGTH = 8;
 
-export interface SecretSources {
-  /** The secrets from `--secret`. */
-  readonly explicit: SecretsByName;
-  /** The directory of the cluster file. Absent for standard input. */
-  readonly directory: string | undefined;
-}
-
 export type ReadSecret = (file: SecretFileRef) => Promise<Result<string | undefined, AppError>>;
 
 /** Returns the function that reads the secrets of this run, and the VRRP password that new controllers get. */
 export async function openSecretReader(
-  { context, record, request }: ApplySession,
+  { context, record, request, secretSources: sources }: ApplySession,
   machines: readonly RenderedMachine[],
-  { isNewCluster, ...sources }: SecretSources & { readonly isNewCluster: boolean },
+  { founder }: Pick<ClusterSnapshot, "founder">,
 ): Promise<Result<{ readonly read: ReadSecret; readonly vrrpPassword: string | undefined }, AppError>> {
   // All controllers have the same add-ons.
   const named = new Map(machines.flatMap(({ document }) => listChartFiles(document)).map((file) => [file.field, file]));
@@ -48,7 +46,7 @@ export async function openSecretReader(
   const inUse = password.value;
   // In an existing cluster the recorded password may have been rotated, and two passwords mean two holders of the VIP.
   const generated =
-    hasNewVipController && (isNewCluster || getsFirstVip)
+    hasNewVipController && (founder !== undefined || getsFirstVip)
       ? (record.get().vrrpPassword ?? generateVrrpPassword(context))
       : undefined;
   const read: ReadSecret = async (file) => {

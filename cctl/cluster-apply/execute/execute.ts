@@ -2,20 +2,20 @@
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import { rollBackPendingChange } from "../../actions/confirm.ts";
-import { MAX_CONCURRENT_NODES, mapConcurrently } from "../../nodes/many-nodes.ts";
 import { type PhaseExecutors, executePhases, failuresToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import { executeRollingChange } from "../../engine/rolling-change.ts";
 import { type Run, createRun } from "../../engine/run.ts";
 import { executeSharedChange } from "../../engine/shared-change.ts";
+import { MAX_CONCURRENT_NODES, mapConcurrently } from "../../nodes/many-nodes.ts";
+import type { ApplyPhase, ClusterPlan, MachinePhase, RollBackPhase } from "../model.ts";
+import { listStayingControllers } from "../plan/lint.ts";
+import type { ApplySession } from "../session.ts";
 import { runFirstBoots } from "./first-boots.ts";
 import { backUpControllers, growCluster } from "./grow.ts";
-import { executeNodeUpdates } from "../discover/labels.ts";
-import { listStayingControllers } from "../plan/lint.ts";
-import type { ApplyPhase, ClusterPlan, MachinePhase, RollBackPhase } from "../model.ts";
 import { executeMoves, executeReboots } from "./move-machines.ts";
 import { drainMachines, removeMembers, resetMachines } from "./remove-machines.ts";
-import type { ApplySession } from "../session.ts";
+import { executeNodeUpdates } from "./update-nodes.ts";
 
 export function createApplyRun({ context, report, changes }: ApplySession, plan: ClusterPlan): Run {
   const { members, departures } = plan;
@@ -30,7 +30,7 @@ export function createApplyRun({ context, report, changes }: ApplySession, plan:
 
 export async function executeClusterPlan(session: ApplySession, plan: ClusterPlan): Promise<Result<void, AppError>> {
   const executors: PhaseExecutors<ApplyPhase> = {
-    "remove-members": (run, phase) => removeMembers(session, run, phase),
+    "remove-members": (run, phase) => removeMembers(session, run, plan, phase),
     "roll-back": rollBackInterruptedChanges,
     drain: drainMachines,
     reset: (run, phase) => resetMachines(session, run, phase),

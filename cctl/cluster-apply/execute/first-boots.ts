@@ -6,17 +6,18 @@ import { JOIN_TOKEN_SECRET } from "../../../config/cluster/render.ts";
 import { secretFilePath } from "../../../config/secret-files.ts";
 import { type AppError, fail, formatError, hasErrorCode } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
-import type { NodeClient } from "../../client/client.ts";
 import { sendFirstDocument } from "../../actions/first-document.ts";
-import { MAX_CONCURRENT_NODES } from "../../nodes/many-nodes.ts";
 import { sendRecoveryKeyIfNeeded } from "../../actions/recovery-key.ts";
+import { unlockVolumesDuring } from "../../actions/volume-restore.ts";
+import type { NodeClient } from "../../client/client.ts";
 import { type JoinRole, createSharedJoinTokens } from "../../cluster/join-tokens.ts";
 import { type DeferredToken, type FirstBootWatch, POLL_INTERVAL_MS, followFirstBoot } from "../../cluster/join.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import type { Run } from "../../engine/run.ts";
 import { forgetMediaKey } from "../../media/keys.ts";
+import { MAX_CONCURRENT_NODES } from "../../nodes/many-nodes.ts";
+import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
-import { followMovedMachine } from "../discover/locate.ts";
 import {
   type ClusterPlan,
   type MachinePhase,
@@ -24,8 +25,8 @@ import {
   formatMachineNames,
   isController,
 } from "../model.ts";
-import { followWithVolumeRestore, prepareVolumeRestore } from "../discover/restore-volumes.ts";
-import { type ApplySession, interruptedFailure } from "../session.ts";
+import { type ApplySession, findCurrentClient, interruptedFailure } from "../session.ts";
+import { followMovedMachine } from "./save-machines.ts";
 
 /** With many machines, each is polled less often, so that the total rate of requests stays the same. */
 const MACHINES_AT_FULL_RATE = 20;
@@ -108,10 +109,11 @@ async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan)
   const failures = new Map<PlannedMachine, AppError>();
   const received: PlannedMachine[] = [];
   const send = async (one: PlannedMachine): Promise<void> => {
-    const { machine, client, text, secrets, current, answer } = one;
+    const { machine, client, text, secrets, current, answer, volumeRestore } = one;
     const body = { document: text, secrets, ...(plan.request.acknowledgesPatch ? { acknowledge: true } : {}) };
     const keySent = await sendRecoveryKeyIfNeeded(session.context, client, text);
-    const prepared = keySent.ok ? await prepareVolumeRestore(one) : keySent;
+    const prepared =
+      keySent.ok && volumeRestore ? await client.post("/v1/volume-restore/prepare", volumeRestore.body) : keySent;
     const response = prepared.ok ? await sendFirstDocument(client, body, answer) : prepared;
     // A machine that has just rebooted from its disk may have started on the same document by itself.
     const hasStarted = !response.ok && response.error.code === "busy" && current?.text === text;
@@ -154,7 +156,7 @@ async function bringIntoService(
 ): Promise<Result<NodeClient, AppError>> {
   const { context, report } = session;
   const { machine, current } = planned;
-  let located = planned;
+  let located = { ...planned, client: findCurrentClient(session, planned) };
   const watch: FirstBootWatch = {
     intervalMs,
     signal,
@@ -169,7 +171,7 @@ async function bringIntoService(
       return moved?.client;
     },
   };
-  const follow = () => followFirstBoot(context, planned.client, watch);
+  const follow = () => followFirstBoot(context, located.client, watch);
   const result = await followWithVolumeRestore(session, () => located, follow);
   if (result.ok || !signal.aborted) report(machine.name, result.ok ? "in service" : "failed");
   if (!result.ok) return result;
@@ -197,4 +199,22 @@ function summarizeFailures(
       hint: "fix the cause, then run the same command again to continue",
     },
   );
+}
+
+/** Follows a first boot, unlocks the copies for it, and reports what it has restored. An earlier run may have planned that. */
+async function followWithVolumeRestore(
+  { context, volumeData, report }: ApplySession,
+  locate: () => PlannedMachine,
+  follow: () => Promise<Result<NodeClient, AppError>>,
+): Promise<Result<NodeClient, AppError>> {
+  if (locate().document.backup?.volumes === undefined) return follow();
+  const followed = await unlockVolumesDuring(context, volumeData, () => locate().client, follow);
+  if (!followed.ok) return followed;
+  const status = await followed.value.get("/v1/volume-restore");
+  const { name } = followed.value;
+  const lines = status.ok
+    ? listVolumeRestoreLines(status.value.json, name, "done")
+    : [`failed to read which volumes were restored; see cctl events ${name}`];
+  for (const line of lines) report(locate().machine.name, line);
+  return followed;
 }

@@ -1,16 +1,17 @@
 /** Executes the phases of `--move`, one machine at a time. Each can be repeated after an interruption. */
 import { getMachineEndpoint } from "../../../config/cluster/model.ts";
-import { type AppError, fail, hasErrorCode } from "../../../lib/core/app-error.ts";
+import { usesCni } from "../../../k0s/pod-network.ts";
+import { type AppError, fail, findRefusal, hasErrorCode } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
-import { sendConfirmWithProgress } from "../../shell/follow.ts";
 import { DEFAULT_MOVE_TIME_LIMIT, moveNode, planNodeMove } from "../../actions/move-node.ts";
 import { reconnectIntervalMs } from "../../client/read-stream.ts";
 import { failuresToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import type { Run } from "../../engine/run.ts";
+import { inspectNode } from "../../engine/snapshot.ts";
+import { sendConfirmWithProgress } from "../../shell/follow.ts";
 import type { MachinePhase, MovePhase, MovingMachine, PlannedMachine } from "../model.ts";
-import { usesCni } from "../../../k0s/pod-network.ts";
 import type { ApplySession } from "../session.ts";
 
 /** The previous controller may have come back only a moment ago. */
@@ -33,13 +34,18 @@ export async function executeMoves(
       const result = await (kind === "unconfirmed" ? confirmMove(run, node) : moveMachine(run, node, moved));
       if (result.ok) run.changes.set(node, "move", `to ${to} done`);
       else if (hasErrorCode(result.error, "rolled-back")) run.changes.set(node, "move", "failed and was rolled back");
-      else if (result.error.message.includes("nothing was changed")) run.changes.set(node, "move", undefined);
       // The next plan cannot see the new address if it finds the machine through its tunnel.
       const host = node.isThroughTunnel === true && node.machine.address === undefined ? node.move.to : undefined;
       return result.ok && host !== undefined ? record.save([[node.machine.name, { host }]]) : result;
     },
   });
   return failuresToResult(failures, (label) => `failed to move ${label}`);
+}
+
+/** A refusal may be that of the move itself, or that of its confirmation. */
+async function isUntouched({ client }: MovingMachine, sinceEtag: string | undefined): Promise<boolean> {
+  const node = await inspectNode(client);
+  return node.ok && !(node.value.pending ?? node.value.running) && node.value.current?.etag === sinceEtag;
 }
 
 /** Reaching the machine at its new address is the proof that its move was waiting for. */
@@ -67,7 +73,10 @@ async function moveMachine(
   const controllers = run.controllers.flatMap((one) => (moved.has(one.label) ? [] : one.client));
   run.changes.set(node, "move", "started; unless it was confirmed, it rolls back automatically");
   const place = node.isThroughTunnel === true ? target.address : move.place;
-  return moveNode(run.context, { target, place, body, plan: plan.value, controllers });
+  const result = await moveNode(run.context, { target, place, body, plan: plan.value, controllers });
+  if (!result.ok && findRefusal(result.error) && (await isUntouched(node, plan.value.etag)))
+    run.changes.set(node, "move", undefined);
+  return result;
 }
 
 export async function executeReboots(

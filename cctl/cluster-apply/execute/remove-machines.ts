@@ -1,14 +1,15 @@
 /** Executes the phases that take machines out of the cluster. Each can be repeated after an interruption. */
 import { type AppError, hasErrorCode } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
-import { MAX_CONCURRENT_NODES } from "../../nodes/many-nodes.ts";
 import { resetNode } from "../../actions/reset-node.ts";
 import { failuresToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import { drainNodes, removeMember } from "../../engine/members.ts";
 import type { Run } from "../../engine/run.ts";
-import type { Departure, DeparturePhase } from "../model.ts";
+import { MAX_CONCURRENT_NODES } from "../../nodes/many-nodes.ts";
+import type { ClusterPlan, Departure, DeparturePhase } from "../model.ts";
 import type { ApplySession } from "../session.ts";
+import { saveDeparture } from "./save-machines.ts";
 
 /** A reset stops the kubelet, and Kubernetes notices about a minute later. etcd may also be electing a leader. */
 const REMOVAL_TIMEOUT_MS = 5 * 60_000;
@@ -59,6 +60,7 @@ export async function resetMachines(
 export async function removeMembers(
   session: ApplySession,
   run: Run,
+  plan: ClusterPlan,
   { nodes }: DeparturePhase<"remove-members">,
 ): Promise<Result<void, AppError>> {
   const work = async (node: Departure): Promise<Result<unknown, AppError>> => {
@@ -69,7 +71,7 @@ export async function removeMembers(
       waitsFor: ["alive"],
       onWait: () => run.report(node.label, "waiting for the cluster to see it as down"),
     });
-    return removed.ok ? recordDeparture(session, node) : removed;
+    return removed.ok ? saveDeparture(session, plan, node) : removed;
   };
   // etcd changes one member at a time.
   const batchSize = nodes.some(({ member }) => member?.isController === true) ? 1 : MAX_CONCURRENT_NODES;
@@ -87,13 +89,4 @@ async function releaseName(
 ): Promise<Result<void, AppError>> {
   const hasSuccessor = flag === "replace" && client === undefined;
   return hasSuccessor && pin !== undefined ? store.rename(pin.address, undefined, clock) : ok(undefined);
-}
-
-function recordDeparture(
-  { record, cluster }: ApplySession,
-  { name, recordAfter }: Departure,
-): Promise<Result<unknown, AppError>> {
-  const entry = { ...recordAfter, hubPublicKey: undefined };
-  const names = [...cluster.machines.map((machine) => machine.name), ...Object.keys(record.get().machines)];
-  return record.save([[names.find((each) => each.toLowerCase() === name) ?? name, entry]]);
 }

@@ -24,9 +24,6 @@ const FIREWALL_PLAN = {
   warnings: [],
 } as const;
 
-export const hasMove = ({ machines }: Pick<ClusterSnapshot, "machines">): boolean =>
-  machines.some(({ action }) => action === "move");
-
 function withField(text: string, path: DocumentFieldPath, value: unknown): string {
   const edited = withDocumentField(text, path, value);
   if (!edited.ok) throw new Error(edited.error.message);

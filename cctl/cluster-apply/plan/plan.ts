@@ -1,10 +1,8 @@
 /** Turns a snapshot of the cluster into the list of phases that makes it match its file. */
-import { changesClusterContent } from "../../../diff/cluster-content.ts";
 import { extractClusterWideBlocks } from "../../../config/with-blocks.ts";
+import { changesClusterContent } from "../../../diff/cluster-content.ts";
 import { type NodeSnapshot, formatLabels, restartsController, runsControlPlane } from "../../engine/model.ts";
 import type { NodeChange, RollingChangePhase } from "../../engine/rolling-change.ts";
-import { backUpBeforeGrowth, lintGrowth, takesPartInGrowth, withGrowth } from "./grow.ts";
-import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
 import {
   type ApplyPhase,
   type ClusterPlan,
@@ -14,8 +12,10 @@ import {
   isController,
   needsFirstBoot,
 } from "../model.ts";
+import { backUpBeforeGrowth, lintGrowth, takesPartInGrowth, withGrowth } from "./grow.ts";
 import { changesOnlyNode, updateKubernetesNodes } from "./labels.ts";
-import { hasMove, moveMachines, openFirewalls, rebootMovedMachines } from "./move.ts";
+import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
+import { moveMachines, openFirewalls, rebootMovedMachines } from "./move.ts";
 import { type InterimDocuments, planInterimDocuments } from "./pulls.ts";
 import { toTunnelFields } from "./tunnel.ts";
 
@@ -24,14 +24,12 @@ const DEFAULT_BATCH_SIZE = 10;
 const MAX_DEFAULT_BATCHES = 20;
 
 export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
-  // A machine that joins again gets new keys, so everything else waits for the plan that follows its reset.
-  const isResetFirst = snapshot.machines.some(({ action }) => action === "replace");
+  const nextPlan = findReasonToPlanAgain(snapshot);
   const repairs = [
     // etcd can spare no other controller while it still counts a dead one.
     removeDeadMembers(snapshot),
     rollBackInterruptedChanges(snapshot),
   ];
-  // Everything else waits for the plan that finds the machines at their new addresses.
   const moving = [openFirewalls(snapshot), moveMachines(snapshot)];
   const leaving = [
     rebootMovedMachines(snapshot),
@@ -47,13 +45,24 @@ export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
     joinNewMachines(snapshot),
     updateKubernetesNodes(snapshot),
   ];
-  return {
+  const problems = [...snapshot.problems, ...lintCluster(snapshot), ...lintGrowth(snapshot)];
+  const planOf = (...phases: readonly ApplyPhase[]): ClusterPlan => ({
     ...snapshot,
-    problems: [...snapshot.problems, ...lintCluster(snapshot), ...lintGrowth(snapshot)],
-    phases: [...repairs, ...(hasMove(snapshot) ? moving : [...leaving, ...(isResetFirst ? [] : staying)])].filter(
-      ({ nodes }) => nodes.length > 0,
-    ),
-  };
+    nextPlan,
+    problems,
+    phases: phases.filter(({ nodes }) => nodes.length > 0),
+  });
+  // The other changes wait for a plan that knows the machines' new addresses, or their new keys after a reset.
+  if (nextPlan === "move") return planOf(...repairs, ...moving);
+  if (nextPlan === "reset") return planOf(...repairs, ...leaving);
+  return planOf(...repairs, ...leaving, ...staying);
+}
+
+function findReasonToPlanAgain({ machines, members, request, isUnfinished }: ClusterSnapshot): ClusterPlan["nextPlan"] {
+  if (machines.some(({ action }) => action === "move")) return "move";
+  if (machines.some(({ action }) => action === "replace")) return "reset";
+  if (!members.ok && request.remove.size + request.replace.size > 0) return "members-unknown";
+  return isUnfinished === true ? "unfinished" : undefined;
 }
 
 const isEtcdMember = ({ member }: Departure): boolean => member?.isController === true;

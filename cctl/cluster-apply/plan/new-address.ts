@@ -1,18 +1,18 @@
-/** Finds out whether a machine in service has to move to another address, and has it dry-run that. */
+/** Decides whether a machine in service has to move to another address. */
+import type { ApplyBody } from "../../../api/config.ts";
 import type { ApplyAnswer } from "../../../api/wire.ts";
 import { getMachineEndpoint } from "../../../config/cluster/model.ts";
 import type { Document } from "../../../config/document.ts";
 import { isSameIpAddress, parseIp } from "../../../config/ip.ts";
 import { isAllowedNodeAddress } from "../../../config/node-addresses.ts";
 import { canHaveMultipleControllers } from "../../../diff/cluster-content.ts";
-import { type AppError, hasErrorCode } from "../../../lib/core/app-error.ts";
-import { formatFinding } from "../../../lib/core/finding.ts";
+import { findRefusal } from "../../../lib/core/app-error.ts";
+import type { Finding } from "../../../lib/core/finding.ts";
+import { parseJson } from "../../../lib/core/json.ts";
 import { formatNodeAddress } from "../../../lib/core/node-address.ts";
-import { type Result, ok } from "../../../lib/core/result.ts";
-import { addressAfterMove, isOldAddress, planNodeMove } from "../../actions/move-node.ts";
-import { runsControlPlane } from "../../engine/model.ts";
+import { addressAfterMove, isOldAddress } from "../../actions/move-address.ts";
+import { type Known, runsControlPlane } from "../../engine/model.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
-import { changesSharedSettings } from "../plan/lint.ts";
 import {
   type ApplyRequest,
   type MachineMove,
@@ -21,6 +21,8 @@ import {
   planProblem,
   problemFromError,
 } from "../model.ts";
+import { changesSharedSettings } from "./lint.ts";
+import type { DryRun } from "./machine.ts";
 
 const assignsAddress = ({ links = [] }: Document, host: string): boolean =>
   parseIp(host) !== undefined &&
@@ -34,52 +36,60 @@ const keepsAddress = ({ document, current }: PlannedMachine, host: string): bool
 const hasLostAddress = ({ status }: PlannedMachine): boolean =>
   status.health.checks.some(({ name, ok: isOk }) => name === "address" && !isOk);
 
-/** The node's refusal of links that remove its address has no reason code of its own. */
-const refusesNewAddress = ({ problems }: PlannedMachine): boolean =>
-  problems.some((problem) => formatFinding(problem).includes("cctl cluster move"));
+function refusesNewAddress({ response }: DryRun): boolean {
+  const body = parseJson((!response.ok && findRefusal(response.error)) || "") as { problems?: Finding[] } | undefined;
+  return body?.problems?.some(({ code }) => code === "known-address") === true;
+}
 
-/** Takes a machine with the result of its ordinary dry run, and returns it unchanged unless it has to move. */
-export async function dryRunMove(
+/** Returns the request that dry-runs a move, if the ordinary dry run or the machine's health calls for one. */
+export function buildMoveDryRun(one: PlannedMachine, dryRun: DryRun, request: ApplyRequest): ApplyBody | undefined {
+  if (!refusesNewAddress(dryRun) && !hasLostAddress(one)) return undefined;
+  // A coordinated dry run queries etcd, which takes half a minute to fail on a controller that is down.
+  const mayChangeSharedSettings = runsControlPlane(one) && (one.answer === undefined || changesSharedSettings(one));
+  return {
+    document: one.text,
+    move: canHaveMultipleControllers(one.document) && hasPeersOrVip(one) ? { skipQuorumCheck: true } : {},
+    secrets: one.secrets,
+    ...(mayChangeSharedSettings && { coordinated: true }),
+    ...(request.acknowledgesPatch && { acknowledge: true }),
+  };
+}
+
+/** Returns the machine unchanged unless it has to move. `planned` is its response to `buildMoveDryRun`. */
+export function planNewAddress(
   one: PlannedMachine,
+  { planned, hasMoved, ...dryRun }: DryRun & { planned: Known<ApplyAnswer> | undefined; hasMoved: boolean },
   request: ApplyRequest,
-): Promise<Result<PlannedMachine, AppError>> {
+): PlannedMachine {
   const { machine, pin, document, current } = one;
   const found = getMachineEndpoint(pin);
-  if (found === undefined || current === undefined) return ok(one);
+  if (found === undefined || current === undefined) return one;
   const listed = getMachineEndpoint(machine);
   const place = listed ?? found;
   const isAway = one.isThroughTunnel !== true && formatNodeAddress(place) !== pin.address;
   const move: MachineMove = { place, kind: "links", isStopped: false };
   if (!isAway && hasUnconfirmedMove(one, current.document, place.host, request))
-    return ok(requireFlag({ ...one, problems: [] }, { ...move, kind: "unconfirmed" }, request));
+    return requireFlag({ ...one, problems: [] }, { ...move, kind: "unconfirmed" }, request);
   if (isAway && !assignsAddress(document, place.host)) {
     const message = `it responds at ${found.host}, and its links in the file do not give it the address ${place.host}`;
     const hint = `add that address to its links; or change its DHCP reservation, run \`cctl reboot ${one.client.name}\` and run this command again`;
-    return ok({ ...one, problems: [planProblem("cannot-move", message, hint)] });
+    return { ...one, problems: [planProblem("cannot-move", message, hint)] };
   }
-  const isRefused = refusesNewAddress(one);
-  if (!isRefused && !hasLostAddress(one))
-    return isAway ? ok(requireFlag(one, move, request)) : checkRebootAfterMove(one, request);
-
-  // A coordinated dry run queries etcd, which takes half a minute to fail on a controller that is down.
-  const mayChangeSharedSettings = runsControlPlane(one) && (one.answer === undefined || changesSharedSettings(one));
-  const planned = await planNodeMove(one.client, {
-    document: one.text,
-    move: canHaveMultipleControllers(document) && hasPeersOrVip(one) ? { skipQuorumCheck: true } : {},
-    secrets: one.secrets,
-    ...(mayChangeSharedSettings && { coordinated: true }),
-    ...(request.acknowledgesPatch && { acknowledge: true }),
-  });
-  if (!planned.ok && hasErrorCode(planned.error, "unreachable", "interrupted", "not-authorised")) return planned;
-  if (!planned.ok || planned.value.move === undefined) {
-    // The lost address may be that of an overlay that is down, or the file's links may bring it back.
-    if (isAway && !isRefused) return ok(requireFlag(one, move, request));
-    if (planned.ok || !(isRefused || isNamedIn(request.move, machine))) return ok(one);
-    return ok({ ...one, problems: [problemFromError(stripNodeNameFromError(one.client.label, planned.error))] });
-  }
-  return ok(
-    withPlannedMove(one, planned.value, { ...move, place: listed ?? addressAfterMove(found, planned.value) }, request),
-  );
+  if (planned?.ok === true && planned.value.move !== undefined)
+    return withPlannedMove(
+      one,
+      planned.value,
+      { ...move, place: listed ?? addressAfterMove(found, planned.value) },
+      request,
+    );
+  const isRefused = refusesNewAddress(dryRun);
+  if (isAway && !isRefused) return requireFlag(one, move, request);
+  if (planned === undefined) return hasMoved ? requireReboot(one, request) : one;
+  // The lost address may be that of an overlay that is down, or the file's links may bring it back.
+  const isWanted = isAway || isNamedIn(request.move, machine);
+  if (planned.ok || !(isRefused || isWanted)) return one;
+  const problem = problemFromError(stripNodeNameFromError(one.client.label, planned.error));
+  return { ...one, problems: isWanted ? [problem] : [...one.problems, problem] };
 }
 
 /** Earlier releases can move a lone controller, but do not know `skipQuorumCheck`. */
@@ -124,16 +134,9 @@ function requireFlag(one: PlannedMachine, move: MachineMove, request: ApplyReque
 }
 
 /** The reboot that ends a move is part of the next plan, so that it also happens after an interruption. */
-async function checkRebootAfterMove(
-  one: PlannedMachine,
-  request: ApplyRequest,
-): Promise<Result<PlannedMachine, AppError>> {
-  if (one.status.config.state !== "pending") return ok(one);
-  const response = await one.client.get("/v1/config/status");
-  if (!response.ok) return response;
-  if (!response.value.json.reasons.some(({ code }) => code === "moved")) return ok(one);
-  if (isNamedIn(request.move, one.machine)) return ok({ ...one, needsReboot: true });
+function requireReboot(one: PlannedMachine, request: ApplyRequest): PlannedMachine {
+  if (isNamedIn(request.move, one.machine)) return { ...one, needsReboot: true };
   const message = "it has moved, but its running pods still use the old address";
   const hint = `finish the move, which reboots it: ${request.command} --move ${one.machine.name}`;
-  return ok({ ...one, problems: [...one.problems, planProblem("needs-move", message, hint)] });
+  return { ...one, problems: [...one.problems, planProblem("needs-move", message, hint)] };
 }

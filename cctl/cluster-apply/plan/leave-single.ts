@@ -3,8 +3,7 @@ import type { Document } from "../../../config/document.ts";
 import { diffFields } from "../../../diff/fields.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { shellQuote } from "../../../lib/core/shell-quote.ts";
-import type { RenderedMachine } from "./documents.ts";
-import { type ApplyRequest, isController, planProblem } from "../model.ts";
+import { type ApplyRequest, type RenderedMachine, isController, planProblem } from "../model.ts";
 
 /** A restore would also make any other immutable change in the file, and some of those lose data. */
 const CONVERTIBLE_FIELDS = /^(?:role|cluster\.endpoint|storage\.type|ha\..*)$/;

@@ -1,23 +1,62 @@
 /** Checks that `cctl cluster apply` has found the machines of its file, before it names or plans any of them. */
 import { findDocumentHubAddress, isInHubNetwork } from "../../../config/cluster/hub.ts";
+import { type ClusterFile, isControllerMachine } from "../../../config/cluster/model.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
+import { findOtherSite, findWrongMachines, formatCorrectEntryHint, listReportedMacs } from "../../nodes/identity.ts";
 import {
-  type ExpectedCluster,
-  findOtherSite,
-  findWrongMachines,
-  formatCorrectEntryHint,
-  listReportedMacs,
-} from "../../nodes/identity.ts";
-import { type InspectedMachine, type PlannedMachine, planProblem, problemFromError } from "../model.ts";
-import { type SiteFacts, findStrangerOnLan, findUncheckedAddress } from "../plan/tunnel.ts";
-import { isBeingSetUp } from "../plan/select.ts";
+  type ClusterSnapshot,
+  type InspectedMachine,
+  type PlannedMachine,
+  planProblem,
+  problemFromError,
+} from "../model.ts";
+import type { ApplySession } from "../session.ts";
+import {
+  checkClusterIsReachable,
+  checkFoundingMachineListed,
+  chooseFounder,
+  filterRecordsOfEndpoint,
+  isBeingSetUp,
+} from "./select.ts";
+import { type SiteFacts, findStrangerOnLan, findUncheckedAddress } from "./tunnel.ts";
 
-/** Returns the machines that are not the ones in the file, with the evidence as their problems. */
-export function listMisidentifiedMachines(
-  expected: ExpectedCluster,
+/** Returns the reasons for going no further, so that nothing a wrong machine reports ends up in another machine's plan. */
+export function refuseFoundMachines(
+  session: ApplySession,
+  found: readonly InspectedMachine[],
+  pins: SiteFacts["pins"],
+): Pick<ClusterSnapshot, "machines" | "problems"> | undefined {
+  const machines = listMisidentifiedMachines(session, found, { ...session, record: session.record.get(), pins });
+  if (machines.length > 0) return { machines, problems: [] };
+  const unreachable = checkClusterIsReachable(found, session);
+  if (unreachable.length > 0) return { machines, problems: unreachable };
+  const { founder, problems } = chooseFounder(found);
+  const secondCluster = founder === undefined ? [] : checkNoSecondCluster(session, found);
+  return secondCluster.length > 0 ? { machines, problems: [...problems, ...secondCluster] } : undefined;
+}
+
+export const findEndpoint = ({ machines }: ClusterFile): string | undefined =>
+  machines.find(isControllerMachine)?.settings.cluster.endpoint;
+
+function checkNoSecondCluster(
+  { cluster, record }: ApplySession,
+  machines: readonly InspectedMachine[],
+): readonly Finding[] {
+  const own = record.get().foundingMachine;
+  if (own !== undefined) return checkFoundingMachineListed(machines, own, record.path() ?? "");
+  // Sites behind a hub may all have the same endpoint on their own LANs.
+  const neighbors = record.listOthers().filter((other) => other.record.hubNetwork === cluster.hub?.network);
+  return filterRecordsOfEndpoint(neighbors, findEndpoint(cluster)).flatMap((other) =>
+    checkFoundingMachineListed(machines, other.record.foundingMachine, other.path),
+  );
+}
+
+function listMisidentifiedMachines(
+  { cluster, record }: ApplySession,
   machines: readonly InspectedMachine[],
   site: SiteFacts,
 ): readonly PlannedMachine[] {
+  const expected = { name: cluster.name, hubNetwork: cluster.hub?.network, otherRecords: record.listOthers() };
   const wrong = findWrongMachines(expected, machines);
   return machines.flatMap((one): PlannedMachine | [] => {
     const error = findOtherSite(one, findDocumentHubAddress(one.current?.document), expected) ?? wrong.get(one);
@@ -28,7 +67,8 @@ export function listMisidentifiedMachines(
       findStrangerOnLan(one, site) ??
       findUncheckedAddress(one, site);
     if (problem === undefined) return [];
-    return { ...one, action: "none", text: "", document: one.machine.settings, secrets: {}, problems: [problem] };
+    const document = one.machine.settings;
+    return { ...one, action: "none", text: "", document, facts: {}, secrets: {}, problems: [problem] };
   });
 }
 

@@ -7,8 +7,7 @@ import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { findReportedTunnel } from "../../nodes/tunnel.ts";
 import type { MachineRecord } from "../../store/cluster-record.ts";
 import { formatTunnelAddress } from "../../store/sites.ts";
-import type { RenderedMachine } from "./documents.ts";
-import type { ClusterPlan, InspectedMachine } from "../model.ts";
+import type { ClusterPlan, InspectedMachine, RenderedMachine } from "../model.ts";
 import { type ApplySession, findCurrentClient } from "../session.ts";
 
 interface MachineTunnel {

@@ -1,0 +1,14 @@
+/** Tells where a node is reached after a move. */
+import type { ApplyAnswer } from "../../api/config.ts";
+import { isSameIpAddress, parseIp } from "../../config/ip.ts";
+import type { NodeApiEndpoint } from "../../lib/core/node-address.ts";
+
+export const isOldAddress = ({ host }: NodeApiEndpoint, { move }: ApplyAnswer): boolean =>
+  move?.from !== undefined && parseIp(host) !== undefined && isSameIpAddress(host, move.from);
+
+/**
+ * Returns where the node is reached after the move. A DNS name, a forwarded port or another interface's address is
+ * assumed to still work.
+ */
+export const addressAfterMove = (before: NodeApiEndpoint, plan: ApplyAnswer): NodeApiEndpoint =>
+  isOldAddress(before, plan) ? { ...before, host: plan.move?.to ?? before.host } : before;
