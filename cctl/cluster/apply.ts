@@ -3,15 +3,12 @@ import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import { extractClusterWideBlocks } from "../../config/with-blocks.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type Result, err, ok } from "../../lib/core/result.ts";
-import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import type { CctlContext } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
 import { refuseIfChangePending } from "../actions/confirm.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
-import { printJsonOrYaml } from "../shell/print-response.ts";
 import { requireRecordedTogether } from "../nodes/same-cluster.ts";
-import { executePhases, withChangeRecord } from "../engine/execute.ts";
-import { type LiveNode, formatLabels, restartsController } from "../engine/model.ts";
+import { formatLabels, restartsController } from "../engine/model.ts";
 import { isLeaderHostname, orderLeaderLast } from "../engine/order.ts";
 import type { NodeChange } from "../engine/rolling-change.ts";
 import { createRun } from "../engine/run.ts";
@@ -24,8 +21,12 @@ import {
   checkControllersOfOneCluster,
   findLeaderName,
 } from "./controllers.ts";
-import { connectToNodes, nothingChangedError } from "./rollout.ts";
+import { nothingChangedError } from "./rollout.ts";
 import { selectChartFilesToSend } from "../cli/chart-files.ts";
+import { loadNodes } from "../engine/load.ts";
+import { readLiveNode } from "../engine/snapshot.ts";
+import { runPlan } from "../engine/run-plan.ts";
+import { formatLines } from "../engine/progress.ts";
 
 type PlannedController = NodeChange & ControllerWithStatus;
 
@@ -56,20 +57,12 @@ export async function rollOutDocumentToControllers(
     nodes.filter((node) => node.plan.status !== "unchanged" || node.body.secrets !== undefined),
     findLeaderName(nodes),
   );
-  if (!flags.has("dry-run") && changed.length === 0) {
+  if (changed.length === 0) {
     for (const { client } of nodes) {
       const noPendingChange = await refuseIfChangePending(client);
       if (!noPendingChange.ok) return noPendingChange;
     }
   }
-  if (context.output === "text") context.io.out(formatPlans(context, nodes, changed));
-  if (flags.has("dry-run") || changed.length === 0) return printAnswers(context, nodes, new Map());
-  if (context.output !== "text" && context.io.ask !== undefined && !context.hasYesFlag)
-    context.io.err(formatPlans(context, nodes, changed));
-  const names = changed.map(({ hostname }) => escapeControlChars(hostname)).join(", ");
-  const agreed = await requireUserConfirmation(context, `Apply this to ${names}`);
-  if (!agreed.ok) return agreed;
-
   const answers = new Map<string, ApplyAnswer>();
   const phase: SharedChangePhase = {
     kind: "shared-change",
@@ -80,9 +73,15 @@ export async function rollOutDocumentToControllers(
   };
   const run = createRun(context, nodes, { leader: findLeaderName(nodes) });
   run.changes.include(nodes);
-  const result = await executePhases(run, [phase], { "shared-change": executeSharedChange });
-  if (result.ok) return printAnswers(context, nodes, answers);
-  return err(withChangeRecord(result.error, run.changes, "run the same command again for all controllers"));
+  const listAnswers = () => nodes.map(({ label, plan }) => ({ node: label, answer: answers.get(label) ?? plan }));
+  return runPlan(run, args, {
+    text: formatPlans(context, nodes, changed),
+    data: listAnswers(),
+    question: `Apply this to ${changed.map(({ hostname }) => hostname).join(", ")}`,
+    phases: [phase],
+    executors: { "shared-change": executeSharedChange },
+    finish: async () => ok({ text: formatLines([...answers].map(formatApplied)), data: listAnswers() }),
+  });
 }
 
 /** Dry-runs the change on every controller, so that any refusal comes before the first node is changed. */
@@ -92,14 +91,9 @@ async function dryRunOnControllers(
   body: ApplyBody,
   { cluster, chartFiles }: DocumentFile,
 ): Promise<Result<readonly PlannedController[], AppError>> {
-  const clients = await connectToNodes(context, addresses);
-  if (!clients.ok) return clients;
-  const found: LiveNode[] = [];
-  for (const client of clients.value) {
-    const response = await client.get("/v1/node");
-    if (!response.ok) return nothingChangedError(client.label, "could not be queried", response.error);
-    found.push({ label: client.label, client, status: response.value.json });
-  }
+  const loaded = await loadNodes(context, addresses, readLiveNode);
+  if (!loaded.ok) return loaded;
+  const found = loaded.value.nodes;
   const roles = checkControllersOfOneCluster(found, cluster);
   const together = roles.ok ? await requireRecordedTogether(context, found) : roles;
   if (!together.ok) return together;
@@ -152,22 +146,5 @@ function formatPlans(
   return [...texts, ...last].join("");
 }
 
-/** Prints what each controller has applied. The JSON and YAML output has the plans of the others too. */
-function printAnswers(
-  context: CctlContext,
-  nodes: readonly PlannedController[],
-  answers: ReadonlyMap<string, ApplyAnswer>,
-): Result<number, AppError> {
-  if (context.output !== "text") {
-    printJsonOrYaml(
-      context,
-      nodes.map(({ label, plan }) => ({ node: label, answer: answers.get(label) ?? plan })),
-    );
-    return ok(cctlExitCodes.done);
-  }
-  for (const [label, { restarted }] of answers) {
-    const restarts = restarted.length === 0 ? "nothing restarted" : `restarted ${restarted.join(", ")}`;
-    context.io.out(`${escapeControlChars(`${label}: applied, ${restarts}`)}\n`);
-  }
-  return ok(cctlExitCodes.done);
-}
+const formatApplied = ([label, { restarted }]: readonly [string, ApplyAnswer]): string =>
+  `${label}: applied, ${restarted.length === 0 ? "nothing restarted" : `restarted ${restarted.join(", ")}`}`;

@@ -3,13 +3,10 @@
  * another. An unreachable node does not block the rest, and rerunning the command updates it later.
  */
 import type { ConfigAnswer } from "../../api/wire.ts";
-import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
-import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../actions/confirm.ts";
-import { MAX_CONCURRENT_NODES, queryWithDeadline } from "../nodes/many-nodes.ts";
 import type { CctlContext } from "../cli/context.ts";
 import {
   formatForgetNodeHint,
@@ -17,14 +14,13 @@ import {
   groupKnownNodesByFingerprint,
   formatKnownNodeList,
   NO_KNOWN_NODES_ERROR,
-  stripNodeNameFromError,
 } from "../store/pins.ts";
 import { withNodeListReadOnce } from "../store/store.ts";
 import { failuresToResult, withChangeRecord } from "../engine/execute.ts";
 import { forEachNode } from "../engine/for-each-node.ts";
 import { createRun } from "../engine/run.ts";
-import { escapeControlChars } from "../output/printable.ts";
 import { isAwaitingDocument } from "../output/status.ts";
+import { type NodeQuery, type SkippedNode, failedCheck, startNodeQueries } from "../engine/load.ts";
 
 /** Resolves node names and removes duplicates. With no names, returns all nodes in the cctl store. */
 export async function resolveTargetNodes(
@@ -51,44 +47,9 @@ export async function resolveTargetNodes(
   return ok([...nodes.values()]);
 }
 
-/**
- * Runs `work` against each of a node's addresses until the node itself responds. If none works, returns the first
- * address's error.
- */
-async function tryEachNodeAddress<T>(
-  { addresses: [first = "", ...others] }: KnownNode,
-  work: (address: string) => Promise<Result<T, AppError>>,
-): Promise<Result<T, AppError>> {
-  const isAddressFailure = (result: Result<T, AppError>): boolean =>
-    !result.ok && hasErrorCode(result.error, "unreachable", "wrong-peer", "locked");
-  const result = await work(first);
-  for (const address of isAddressFailure(result) ? others : []) {
-    const retried = await work(address);
-    if (!isAddressFailure(retried)) return retried;
-  }
-  return result;
-}
-
-type NodeQuery<T> = (context: CctlContext, address: string) => Promise<Result<T, AppError>>;
-
-/** Starts the query for every node, with limited concurrency and a deadline for each address. */
-export function startNodeQueries<T>(
-  context: CctlContext,
-  nodes: readonly KnownNode[],
-  query: NodeQuery<T>,
-): readonly Promise<{ readonly node: KnownNode; readonly answer: Result<T, AppError> }>[] {
-  const shared = { ...context, store: withNodeListReadOnce(context.store) };
-  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
-  return nodes.map(async (node) => {
-    const queryAt = (address: string): Promise<Result<T, AppError>> =>
-      queryWithDeadline(shared, node, (nodeContext) => query(nodeContext, address));
-    return { node, answer: await limit(() => tryEachNodeAddress(node, queryAt)) };
-  });
-}
-
 export interface NodeQueryResults<T> {
   readonly there: readonly { readonly node: KnownNode; readonly found: T }[];
-  readonly away: readonly { readonly node: KnownNode; readonly error: AppError }[];
+  readonly away: readonly SkippedNode[];
 }
 
 /** Queries all nodes in parallel. Fails if any node refuses, or if none is reachable. */
@@ -103,12 +64,10 @@ export async function queryEachNode<T>(
   const refused = away.find(({ error }) => error.code !== "unreachable") ?? (there.length === 0 ? away[0] : undefined);
   if (refused === undefined) return ok({ there, away });
   if (nodes.length === 1) return { ok: false, error: refused.error };
-  const { node, error } = refused;
-  const [reason, cause] =
-    error.code === "unreachable"
-      ? ["none of the nodes is reachable", error]
-      : [`the check failed on ${node.label}`, stripNodeNameFromError(node.label, error)];
-  return fail(error.code, `nothing was changed on any node; ${reason}`, { cause });
+  if (refused.error.code !== "unreachable") return failedCheck(refused);
+  return fail("unreachable", "nothing was changed on any node; none of the nodes is reachable", {
+    cause: refused.error,
+  });
 }
 
 /**
@@ -138,28 +97,12 @@ export interface PlannedPerNodeAction {
   readonly make?: () => Promise<Result<unknown, AppError>>;
 }
 
-/**
- * Prompts once, then changes the nodes in order. Stops at the first failure and reports each node's state. `question`
- * receives the labels of the nodes that would change.
- */
-export async function confirmAndChangeEachNode(
+/** Changes the nodes in order. Stops at the first failure and reports each node's state. */
+export async function changeEachNode(
   context: CctlContext,
-  {
-    changes,
-    away,
-  }: { readonly changes: readonly PlannedPerNodeAction[]; readonly away: NodeQueryResults<unknown>["away"] },
-  question: (labels: string) => string,
+  changes: readonly PlannedPerNodeAction[],
+  away: readonly SkippedNode[],
 ): Promise<Result<void, AppError>> {
-  for (const { node, error } of away) {
-    const reason = stripNodeNameFromError(node.label, error).message;
-    context.io.err(`cctl: warning: skipping ${escapeControlChars(node.label)}: ${escapeControlChars(reason)}\n`);
-  }
-  const pending = changes.filter(({ make }) => make !== undefined);
-  const agreed =
-    pending.length === 0
-      ? ok(undefined)
-      : await requireUserConfirmation(context, question(formatKnownNodeList(pending)));
-  if (!agreed.ok) return agreed;
   const run = createRun(context, []);
   const nodes = changes.map(({ node, make }) => ({ label: node.label, make }));
   run.changes.include(nodes);

@@ -15,11 +15,12 @@ import { createFileFlagSpec, readNewSecretFromFileFlag, buildSecretRotationStep 
 import {
   type ConfigRolloutHooks,
   type ConfigRolloutNode,
-  loadRolloutNodes,
   confirmAndRollOutToNodes,
   type ConfigRolloutStep,
   CONFIG_ROLLOUT_FLAGS,
+  readRolloutNode,
 } from "./rollout.ts";
+import { loadNodes } from "../engine/load.ts";
 
 export const overlayKeyCommands: readonly CctlCommand[] = [
   {
@@ -146,9 +147,9 @@ function keyRotationHooks(
 }
 
 async function changePrivateKey(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const members = await loadRolloutNodes(context, args.positionals);
+  const members = await loadNodes(context, args.positionals, readRolloutNode);
   if (!members.ok) return members;
-  const [member, ...peers] = members.value;
+  const [member, ...peers] = members.value.nodes;
   const end =
     member === undefined ? fail("usage", "specify the node whose key to rotate") : selectInterface(member, args);
   if (!end.ok) return end;
@@ -229,9 +230,9 @@ async function buildPrivateKeyStep(
 async function changePresharedKey(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const key = await readNewSecretFromFileFlag(context, args);
   if (!key.ok) return key;
-  const members = await loadRolloutNodes(context, args.positionals);
+  const members = await loadNodes(context, args.positionals, readRolloutNode);
   if (!members.ok) return members;
-  const [first, second] = members.value;
+  const [first, second] = members.value.nodes;
   if (first === undefined || second === undefined) return fail("usage", "specify the two nodes that share the key");
   const end = selectInterface(first, args);
   if (!end.ok) return end;

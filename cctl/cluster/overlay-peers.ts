@@ -10,11 +10,12 @@ import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import {
   type ConfigRolloutNode,
-  loadRolloutNodes,
   confirmAndRollOutToNodes,
   type ConfigRolloutStep,
   CONFIG_ROLLOUT_FLAGS,
+  readRolloutNode,
 } from "./rollout.ts";
+import { loadNodes } from "../engine/load.ts";
 
 export const wireguardOverlayFlag: FlagSpec = {
   name: "overlay",
@@ -122,10 +123,10 @@ async function changePeer(
   const key = args.flags.get("key") ?? "";
   if (!isWireguardKey(key))
     return fail("usage", "--key must be the peer's public key, as printed by `cctl status` or `wg pubkey`");
-  const members = await loadRolloutNodes(context, args.positionals);
+  const members = await loadNodes(context, args.positionals, readRolloutNode);
   if (!members.ok) return members;
   const steps: ConfigRolloutStep[] = [];
-  for (const member of members.value) {
+  for (const member of members.value.nodes) {
     const overlay = selectOverlayFromFlags(member, args);
     if (!overlay.ok) return overlay;
     const peerAt = overlay.value.spec.peers.findIndex(({ publicKey }) => publicKey === key);

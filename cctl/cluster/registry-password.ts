@@ -7,11 +7,12 @@ import { escapeControlChars } from "../output/printable.ts";
 import { createFileFlagSpec, readNewSecretFromFileFlag, buildSecretRotationStep } from "./controller-settings.ts";
 import {
   type ConfigRolloutNode,
-  loadRolloutNodes,
   confirmAndRollOutToNodes,
   type ConfigRolloutStep,
   CONFIG_ROLLOUT_FLAGS,
+  readRolloutNode,
 } from "./rollout.ts";
+import { loadNodes } from "../engine/load.ts";
 
 export const registryPasswordCommand: CctlCommand = {
   words: ["cluster", "registry-password"],
@@ -37,10 +38,10 @@ async function changePassword(context: CctlContext, args: ParsedArguments): Prom
   if (hosts.length === 0) return fail("usage", "--registry HOST is required");
   const password = await readNewSecretFromFileFlag(context, args);
   if (!password.ok) return password;
-  const members = await loadRolloutNodes(context, args.positionals);
+  const members = await loadNodes(context, args.positionals, readRolloutNode);
   if (!members.ok) return members;
   const steps: ConfigRolloutStep[] = [];
-  for (const member of members.value) {
+  for (const member of members.value.nodes) {
     const { registries = [] } = member.document;
     const fields = [];
     for (const host of hosts) {
@@ -59,7 +60,7 @@ async function changePassword(context: CctlContext, args: ParsedArguments): Prom
   }
   return confirmAndRollOutToNodes(context, args, steps, {
     notes: ["each node then tests the new password, so the registry must already accept it"],
-    prove: () => tryLogins(context, members.value, hosts),
+    prove: () => tryLogins(context, members.value.nodes, hosts),
   });
 }
 
@@ -68,7 +69,7 @@ async function changePassword(context: CctlContext, args: ParsedArguments): Prom
  * never reach the registry itself.
  */
 async function tryLogins(
-  { io, output }: CctlContext,
+  { io }: CctlContext,
   members: readonly ConfigRolloutNode[],
   hosts: readonly string[],
 ): Promise<Result<void, AppError>> {
@@ -85,8 +86,7 @@ async function tryLogins(
         io.err(
           `cctl: warning: ${escapeControlChars(`${label} could not test the new password with registry ${host}: ${login.why}`)}\n`,
         );
-      else if (output === "text")
-        io.err(`${escapeControlChars(`${label}: registry ${host} accepts the new password`)}\n`);
+      else io.err(`${escapeControlChars(`${label}: registry ${host} accepts the new password`)}\n`);
     }
   }
   return ok(undefined);

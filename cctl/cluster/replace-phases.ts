@@ -52,10 +52,7 @@ export async function executeReplacement(
   const { io, output } = context;
   const labels = phases.flatMap(({ nodes }): readonly string[] => nodes.map(({ label }) => label));
   // Progress follows the plan on standard output, unless that is reserved for JSON or YAML.
-  const report = createProgressReporter(
-    output === "text" ? { ...context, io: { ...io, err: io.out } } : context,
-    labels,
-  );
+  const report = createProgressReporter(context, labels, output === "text" ? io.out : io.err);
   const run = createRun(context, controllers, { report });
   const onEach = async <N extends RunNode>(
     nodes: readonly N[],

@@ -9,11 +9,9 @@ import { formatFinding } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { isSameIpAddress } from "../../config/ip.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
-import { printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
 import { describeMachineRemoval } from "../../k0s/cluster/members.ts";
 import { readUserText } from "../store/user-text.ts";
@@ -25,7 +23,10 @@ import { type NewNodePlan, type ReplacePhase, executeReplacement } from "./repla
 import { formatFirstBootPlan } from "../output/first-boot.ts";
 import { loadClusterControllers } from "./restarts.ts";
 import { createFileFlagSpec, rollOutUnicastPeers } from "./controller-settings.ts";
-import { type ConfigRolloutNode, loadRolloutNodes, CONFIG_ROLLOUT_FLAGS } from "./rollout.ts";
+import { type ConfigRolloutNode, CONFIG_ROLLOUT_FLAGS, readRolloutNode } from "./rollout.ts";
+import { loadNodes } from "../engine/load.ts";
+import { printProgress } from "../engine/progress.ts";
+import { runChange } from "../shell/change.ts";
 
 export const clusterReplaceCommand: CctlCommand = {
   words: ["cluster", "replace"],
@@ -63,24 +64,22 @@ async function replaceNode(context: CctlContext, args: ParsedArguments): Promise
     ...phases.flatMap((phase) => phase.steps),
     ...(hasPeers ? ["update the unicast peers on all controllers (a separate plan follows)"] : []),
   ];
-  const isDryRun = args.flags.has("dry-run");
   const usesDisks = firstBoot !== undefined && (firstBoot.disks.length > 0 || firstBoot.dataLocations !== undefined);
   const disks = usesDisks ? formatFirstBootPlan(firstBoot, context.paint) : [];
   const text = `plan\n${[...steps.map((step) => escapeControlChars(step)), ...disks].map((line) => `  ${line}\n`).join("")}`;
-  if (context.output === "text") context.io.out(text);
-  else if (!isDryRun && !context.hasYesFlag) context.io.err(text);
-  if (!isDryRun) {
-    const agreed = await requireUserConfirmation(
-      context,
-      `Replace ${old} with ${client.label} (${old} must never start again with its current data)`,
-    );
-    const joined = agreed.ok ? await executeReplacement(context, controllers, phases) : agreed;
-    if (!joined.ok) return joined;
-    if (context.output === "text") context.io.out(`${client.label} is in service\n`);
-    if (hasPeers) return updateUnicastPeers(context, args);
-  }
-  if (context.output !== "text") printJsonOrYaml(context, { steps, status: isDryRun ? "planned" : "replaced" });
-  return ok(cctlExitCodes.done);
+  return runChange(context, args, {
+    text,
+    data: { steps, status: "planned" },
+    question: `Replace ${old} with ${client.label} (${old} must never start again with its current data)`,
+    async execute() {
+      const joined = await executeReplacement(context, controllers, phases);
+      if (!joined.ok) return joined;
+      printProgress(context, `${client.label} is in service`);
+      if (!hasPeers) return ok({ text: "", data: { steps, status: "replaced" } });
+      const updated = await updateUnicastPeers(context, args);
+      return updated.ok ? ok({ text: "" }) : updated;
+    },
+  });
 }
 
 /** Runs every check that could refuse the replacement, before the old node is removed. */
@@ -107,12 +106,12 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   }
   const secrets = await readSecretFlagsAndCharts(context, args, document.value);
   if (!secrets.ok) return secrets;
-  const members = await loadRolloutNodes(context, addresses);
+  const members = await loadNodes(context, addresses, readRolloutNode);
   if (!members.ok) return members;
-  const roles = checkControllersOfOneCluster(members.value, document.value.cluster);
-  const together = roles.ok ? await requireRecordedTogether(context, members.value) : roles;
+  const roles = checkControllersOfOneCluster(members.value.nodes, document.value.cluster);
+  const together = roles.ok ? await requireRecordedTogether(context, members.value.nodes) : roles;
   if (!together.ok) return together;
-  const [via] = members.value;
+  const [via] = members.value.nodes;
   if (via === undefined) throw new Error("no controller was loaded for --via");
   const client = await createNodeClient(context, next);
   if (!client.ok) return client;
@@ -135,7 +134,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
     );
   }
   const hasPeers = role === "controller" && via.document.ha.unicastPeers.length > 0;
-  if (hasPeers && members.value.length !== controllers.length) {
+  if (hasPeers && members.value.nodes.length !== controllers.length) {
     return fail(
       "not-all",
       `the unicast peers must be updated on all controllers; pass --via for each of ${controllers.join(", ")}`,
@@ -180,7 +179,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
     },
   ];
   const { firstBoot } = newNode.value.plan;
-  return ok({ old, client: client.value, controllers: members.value, firstBoot, phases, hasPeers });
+  return ok({ old, client: client.value, controllers: members.value.nodes, firstBoot, phases, hasPeers });
 }
 
 /** Checks that the new node is ready to join, and that its first boot would accept the document. */

@@ -8,7 +8,8 @@ import type { CctlContext } from "../cli/context.ts";
 import { requireRecordedTogether } from "../nodes/same-cluster.ts";
 import type { LiveNode } from "../engine/model.ts";
 import { TWO_CONTROLLERS_NOTE, checkAllControllersListed, checkControllersOfOneCluster } from "./controllers.ts";
-import { type ConfigRolloutHooks, type ConfigRolloutNode, loadRolloutNodes, dryRunRolloutStep } from "./rollout.ts";
+import { type ConfigRolloutHooks, type ConfigRolloutNode, dryRunRolloutStep, readRolloutNode } from "./rollout.ts";
+import { loadNodes } from "../engine/load.ts";
 
 const ANNOUNCE_EVERY_MS = 1_000;
 
@@ -23,14 +24,14 @@ export async function loadClusterControllers(
   context: CctlContext,
   addresses: readonly string[],
 ): Promise<Result<readonly RolloutControllerNode[], AppError>> {
-  const members = await loadRolloutNodes(context, addresses);
+  const members = await loadNodes(context, addresses, readRolloutNode);
   if (!members.ok) return members;
-  const isSingle = members.value.length === 1 && members.value[0]?.status.role === "single";
-  const roles = isSingle ? ok(undefined) : checkControllersOfOneCluster(members.value, undefined);
-  const together = roles.ok ? await requireRecordedTogether(context, members.value) : roles;
+  const isSingle = members.value.nodes.length === 1 && members.value.nodes[0]?.status.role === "single";
+  const roles = isSingle ? ok(undefined) : checkControllersOfOneCluster(members.value.nodes, undefined);
+  const together = roles.ok ? await requireRecordedTogether(context, members.value.nodes) : roles;
   if (!together.ok) return together;
   const found = [];
-  for (const member of members.value) {
+  for (const member of members.value.nodes) {
     const plan = await dryRunRolloutStep({ member, body: { document: member.text } });
     if (!plan.ok) return plan;
     const { controlPlane, unicastSourceIp } = plan.value;

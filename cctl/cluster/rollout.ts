@@ -3,14 +3,10 @@ import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
-import { type Result, collectResults, err, ok } from "../../lib/core/result.ts";
-import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import type { CctlContext } from "../cli/context.ts";
+import type { NodeClient } from "../client/client.ts";
 import { pendingChangeFailure } from "../actions/confirm.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
-import { mapConcurrently } from "../nodes/many-nodes.ts";
-import { printJsonOrYaml } from "../shell/print-response.ts";
-import { executePhases, withChangeRecord } from "../engine/execute.ts";
 import { DEFAULT_ROLLOUT_TIME_LIMIT, type LiveNode, restartsController } from "../engine/model.ts";
 import { type NodeChange, type RollingChangePhase, executeRollingChange } from "../engine/rolling-change.ts";
 import { createRun } from "../engine/run.ts";
@@ -18,6 +14,7 @@ import { inspectNode } from "../engine/snapshot.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
+import { runPlan } from "../engine/run-plan.ts";
 
 export const CONFIG_ROLLOUT_FLAGS: readonly FlagSpec[] = [
   { name: "dry-run", help: "Show the plan without changing anything" },
@@ -45,35 +42,11 @@ export interface ConfigRolloutHooks extends Pick<RollingChangePhase, "last" | "d
   readonly notes: readonly string[];
 }
 
-/** Returns a client for each node, and refuses a node that is listed twice. */
-export async function connectToNodes(
-  context: CctlContext,
-  addresses: readonly string[],
-): Promise<Result<readonly NodeClient[], AppError>> {
-  const clients = new Map<string, NodeClient>();
-  for (const address of addresses) {
-    const client = await createNodeClient(context, address);
-    if (!client.ok) return client;
-    const { pin, label } = client.value;
-    if (clients.has(pin.fingerprint)) return fail("usage", `node ${label} is listed twice`);
-    clients.set(pin.fingerprint, client.value);
-  }
-  return ok([...clients.values()]);
-}
-
-/** Fetches each node's current status and running document. */
-export async function loadRolloutNodes(
-  context: CctlContext,
-  addresses: readonly string[],
-): Promise<Result<readonly ConfigRolloutNode[], AppError>> {
-  const clients = await connectToNodes(context, addresses);
-  return clients.ok ? collectResults(await mapConcurrently(clients.value, loadRolloutNode)) : clients;
-}
-
-async function loadRolloutNode(client: NodeClient): Promise<Result<ConfigRolloutNode, AppError>> {
+/** Reads a node's status and running document, for `loadNodes`. */
+export async function readRolloutNode(client: NodeClient): Promise<Result<ConfigRolloutNode, AppError>> {
   const { label } = client;
   const inspected = await inspectNode(client);
-  if (!inspected.ok) return nothingChangedError(label, "could not be queried", inspected.error);
+  if (!inspected.ok) return inspected;
   const { status, current, pending } = inspected.value;
   if (!status.bootstrapped || current === undefined) return fail("not-in-service", `${label} is not in service yet`);
   return pending === undefined ? ok({ label, client, status, ...current }) : pendingChangeFailure(client, pending.id);
@@ -98,11 +71,11 @@ export async function dryRunRolloutStep(
 /** Plans a rollout, prompts for confirmation and executes it. A node that already has the change is skipped. */
 export async function confirmAndRollOutToNodes(
   context: CctlContext,
-  { flags }: Pick<ParsedArguments, "flags">,
+  args: Pick<ParsedArguments, "flags">,
   steps: readonly ConfigRolloutStep[],
   { notes: ownNotes, ...hooks }: ConfigRolloutHooks,
 ): Promise<Result<number, AppError>> {
-  const confirmWithin = flags.get("confirm-within") ?? DEFAULT_ROLLOUT_TIME_LIMIT;
+  const confirmWithin = args.flags.get("confirm-within") ?? DEFAULT_ROLLOUT_TIME_LIMIT;
   const all: NodeChange[] = [];
   for (const step of steps) {
     const plan = await dryRunRolloutStep(step, confirmWithin);
@@ -117,28 +90,15 @@ export async function confirmAndRollOutToNodes(
     ...all.map(({ label, plan }) => formatApplyPlan(plan, label, context.paint)),
     ...(nodes.length === 0 ? [] : [...ownNotes, ...phase.steps].map((note) => `${escapeControlChars(note)}\n`)),
   ].join("");
-  const shouldExecute = !flags.has("dry-run") && nodes.length > 0;
-  if (context.output === "text") context.io.out(text);
-  else if (shouldExecute && context.io.ask !== undefined && !context.hasYesFlag) context.io.err(text);
-  if (shouldExecute) {
-    const agreed = await requireUserConfirmation(
-      context,
-      `Change ${nodes.map(({ status }) => status.hostname).join(", ")}`,
-    );
-    if (!agreed.ok) return agreed;
-    const run = createRun(context, all);
-    const result = await executePhases(run, [phase], { "rolling-change": executeRollingChange });
-    if (!result.ok) return err(withChangeRecord(result.error, run.changes));
-    if (context.output === "text") {
-      context.io.out("applied on all nodes; make the same change in your own copies of their documents and secrets\n");
-    }
-  }
-  if (context.output !== "text") {
-    const answers = all.map(({ label, plan }) => ({
-      node: label,
-      answer: shouldExecute && plan.status === "planned" ? { ...plan, status: "reconciled" } : plan,
-    }));
-    printJsonOrYaml(context, answers);
-  }
-  return ok(cctlExitCodes.done);
+  const listAnswers = (status: ApplyAnswer["status"]) =>
+    all.map(({ label, plan }) => ({ node: label, answer: plan.status === "planned" ? { ...plan, status } : plan }));
+  const reminder = "applied on all nodes; make the same change in your own copies of their documents and secrets\n";
+  return runPlan(createRun(context, all), args, {
+    text,
+    data: listAnswers("planned"),
+    question: `Change ${nodes.map(({ status }) => status.hostname).join(", ")}`,
+    phases: nodes.length === 0 ? [] : [phase],
+    executors: { "rolling-change": executeRollingChange },
+    finish: async () => ok({ text: nodes.length === 0 ? "" : reminder, data: listAnswers("reconciled") }),
+  });
 }

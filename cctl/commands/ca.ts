@@ -15,17 +15,20 @@ import { refuseIfChangePending } from "../actions/confirm.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { operationToResult } from "../shell/follow.ts";
 import { copyKeysAndRecords } from "../store/copy-keys.ts";
-import { type KnownNode, sortNamedNodesFirst, stripNodeNameFromError } from "../store/pins.ts";
+import { type KnownNode, sortNamedNodesFirst, stripNodeNameFromError, formatKnownNodeList } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import {
   queryEachNode,
-  confirmAndChangeEachNode,
   type PlannedPerNodeAction,
   resolveTargetNodes,
   fetchRunningDocument,
   checkAllNodesWereReached,
+  changeEachNode,
 } from "../cluster/each-node.ts";
 import { openCctlStore, type CctlStore } from "../store/store.ts";
+import { warnAboutSkippedNodes } from "../engine/load.ts";
+import { formatLines, printProgress } from "../engine/progress.ts";
+import { confirmPlan } from "../shell/change.ts";
 
 export const caRotateCommand: CctlCommand = {
   words: ["pki", "rotate-ca"],
@@ -69,25 +72,17 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
   if (!newCa.ok) return newCa;
   const nodes = await resolveTargetNodes(context, args.positionals);
   if (!nodes.ok) return nodes;
-  // A node that already has the new CA rejects the old one. That is expected, so those errors are kept out of the
-  // output.
-  const refusals: string[] = [];
-  const bufferedContext = { ...context, io: { ...context.io, out: (text: string) => void refusals.push(text) } };
-  const queried = await queryEachNode(bufferedContext, nodes.value, (nodeContext, address) =>
+  const queried = await queryEachNode(context, nodes.value, (nodeContext, address) =>
     checkRotationState(nodeContext, newCa.value, address),
   );
-  if (!queried.ok) {
-    if (nodes.value.length === 1) context.io.out(refusals[0] ?? "");
-    return queried;
-  }
+  if (!queried.ok) return queried;
   const isText = context.output === "text";
   const responses = new Map<KnownNode, ApiResponse>();
   let copying: Promise<Result<void, AppError>> | undefined;
   const fillNewStoreOnce = () => (copying ??= fillNewStore(context, newCa.value, nodes.value));
   const changes = queried.value.there.map(({ node, found: { address, isDone } }): PlannedPerNodeAction => {
-    const report = (when: string): void => {
-      if (isText) context.io.out(`${escapeControlChars(node.label)} ${when} trusts the CA in ${directory}\n`);
-    };
+    const report = (when: string): void =>
+      printProgress(context, `${node.label} ${when} trusts the CA in ${directory}`);
     if (isDone) report("already");
     const make = async (): Promise<Result<unknown, AppError>> => {
       // The new store is filled first, so that it has the fingerprint and the keys of every node that trusts it.
@@ -99,9 +94,14 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
     };
     return isDone ? { node } : { node, make };
   });
-  const question = (labels: string): string =>
-    `Switch ${labels} to the CA in ${directory} and reject all certificates of the old CA`;
-  const changed = await confirmAndChangeEachNode(context, { changes, away: queried.value.away }, question);
+  const pending = changes.filter(({ make }) => make !== undefined);
+  const question = `Switch ${formatKnownNodeList(pending)} to the CA in ${directory} and reject all certificates of the old CA`;
+  warnAboutSkippedNodes(context, queried.value.away);
+  const agreed = await confirmPlan(context, {
+    text: formatLines(pending.map(({ node }) => `${node.label} will trust only the CA in ${directory}`)),
+    question: pending.length === 0 ? undefined : question,
+  });
+  const changed = agreed.ok ? await changeEachNode(context, changes, queried.value.away) : agreed;
   const pinned = changed.ok ? await fillNewStoreOnce() : changed;
   if (!pinned.ok) return pinned;
   if (!isText) printRotated(context, args.positionals.length === 1, changes, responses);

@@ -3,23 +3,24 @@
  * controller at a time, the leader last.
  */
 import type { HandoverAnswer } from "../../api/wire.ts";
-import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
-import { printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { followOperation } from "../shell/follow.ts";
+import type { NodeClient } from "../client/client.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { checkSameClusterId } from "../nodes/identity.ts";
 import { requireRecordedTogether } from "../nodes/same-cluster.ts";
 import { forEachNode } from "../engine/for-each-node.ts";
-import type { LiveNode } from "../engine/model.ts";
+import type { LiveNode, Known } from "../engine/model.ts";
 import { orderForRestart } from "../engine/order.ts";
-import { createRun } from "../engine/run.ts";
-import { stripNodeNameFromError } from "../store/pins.ts";
+import { createRun, type Run, followAndRecord } from "../engine/run.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { type ControllerWithStatus, checkAllControllersListed, findLeaderName } from "../cluster/controllers.ts";
+import { loadNodes } from "../engine/load.ts";
+import { readLiveNode } from "../engine/snapshot.ts";
+import { runPlan } from "../engine/run-plan.ts";
+import { printProgress } from "../engine/progress.ts";
+import { failuresToResult } from "../engine/execute.ts";
 
 const HANDOVER_PATH = "/v1/handover";
 
@@ -37,57 +38,50 @@ export const cniHandoverCommand: CctlCommand = {
 };
 
 async function handover(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const planned = await planAll(context, args.positionals);
-  if (!planned.ok) return planned;
-  const nodes = planned.value;
+  const loaded = await loadNodes(context, args.positionals, dryRunHandover);
+  if (!loaded.ok) return loaded;
+  const { nodes } = loaded.value;
+  const checked = await checkWholeCluster(context, nodes);
+  if (!checked.ok) return checked;
+  const leader = findLeaderName(nodes);
   const pending = orderForRestart(
     nodes.filter(({ answer }) => answer.status !== "unchanged"),
     "leader",
-    findLeaderName(nodes),
+    leader,
   );
-  if (context.output === "text") context.io.out(nodes.map(formatHandoverPlan).join(""));
-  if (args.flags.has("dry-run") || pending.length === 0) {
-    printResults(context, nodes);
-    return ok(cctlExitCodes.done);
-  }
-  const names = pending.map(({ hostname }) => escapeControlChars(hostname)).join(", then ");
-  const agreed = await requireUserConfirmation(context, `Stop managing the CNI on ${names}`);
-  return agreed.ok ? handOverAll(context, nodes, pending) : agreed;
+  const answers = new Map(nodes.map(({ label, answer }) => [label, answer]));
+  const listAnswers = () =>
+    nodes.length === 1 ? [...answers.values()][0] : [...answers].map(([node, answer]) => ({ node, answer }));
+  return runPlan(createRun(context, nodes, { leader }), args, {
+    text: nodes.map(formatHandoverPlan).join(""),
+    data: listAnswers(),
+    question: `Stop managing the CNI on ${pending.map(({ hostname }) => hostname).join(", then ")}`,
+    phases: [{ kind: "handover" as const, steps: [], nodes: pending, stops: pending }],
+    executors: { handover: (run, phase) => handOverInTurn(run, phase.nodes, answers) },
+    finish: async () => ok({ text: "", data: listAnswers() }),
+  });
 }
 
-/** Dry-runs the handover on every node, so that any refusal comes before k0s is stopped anywhere. */
-async function planAll(
+/** Any refusal comes from this dry run, before k0s is stopped anywhere. */
+async function dryRunHandover(client: NodeClient): Promise<Known<PlannedController>> {
+  const node = await readLiveNode(client);
+  if (!node.ok) return node;
+  const planned = await client.post(`${HANDOVER_PATH}?dryRun=true`, {});
+  if (!planned.ok) return planned;
+  const answer = planned.value.json;
+  const { controlPlane } = answer;
+  return ok({ ...node.value, hostname: node.value.status.hostname, answer, ...(controlPlane && { controlPlane }) });
+}
+
+async function checkWholeCluster(
   context: CctlContext,
-  addresses: readonly string[],
-): Promise<Result<readonly PlannedController[], AppError>> {
-  const nodes: PlannedController[] = [];
-  for (const address of addresses) {
-    const client = await createNodeClient(context, address);
-    if (!client.ok) return client;
-    const { label } = client.value;
-    if (nodes.some((node) => node.label === label)) return fail("usage", `${label} was given more than once`);
-    const node = await client.value.get("/v1/node");
-    if (!node.ok) return node;
-    const answer = await client.value.post(`${HANDOVER_PATH}?dryRun=true`, {});
-    if (!answer.ok) return answer;
-    const planned = answer.value.json;
-    const { controlPlane } = planned;
-    const status = node.value.json;
-    nodes.push({
-      label,
-      client: client.value,
-      status,
-      hostname: status.hostname,
-      answer: planned,
-      ...(controlPlane === undefined ? {} : { controlPlane }),
-    });
-  }
+  nodes: readonly PlannedController[],
+): Promise<Result<void, AppError>> {
   // A single node with its own datastore has no other controllers to check.
-  if (nodes.length === 1 && nodes[0]?.controlPlane === undefined) return ok(nodes);
+  if (nodes.length === 1 && nodes[0]?.controlPlane === undefined) return ok(undefined);
   const sameCluster = checkSameClusterId(nodes.map(({ label, status }) => ({ label, node: status })));
   const together = sameCluster.ok ? await requireRecordedTogether(context, nodes) : sameCluster;
-  const members = together.ok ? checkAllControllersListed(nodes) : together;
-  return members.ok ? ok(nodes) : members;
+  return together.ok ? checkAllControllersListed(nodes) : together;
 }
 
 function formatHandoverPlan({ label, answer: { status, stack, keptAt } }: PlannedController): string {
@@ -97,73 +91,27 @@ function formatHandoverPlan({ label, answer: { status, stack, keptAt } }: Planne
   return `${name}: will stop k0scontroller, move the files of ${escapeControlChars(stack)} to ${escapeControlChars(keptAt)}, and start k0scontroller without them\n`;
 }
 
-async function handOverAll(
-  context: CctlContext,
+async function handOverInTurn(
+  run: Run,
   nodes: readonly PlannedController[],
-  pending: readonly PlannedController[],
-): Promise<Result<number, AppError>> {
-  const done: PlannedController[] = [];
-  const run = createRun(context, nodes, { leader: findLeaderName(nodes) });
-  const [failure] = await forEachNode(run, pending, {
+  answers: Map<string, HandoverAnswer>,
+): Promise<Result<void, AppError>> {
+  const failures = await forEachNode(run, nodes, {
     last: "leader",
-    async work(node) {
-      run.report(node.label, "restarting k0s");
-      const answer = await handOverOne(context, node);
-      if (!answer.ok) return answer;
-      done.push({ ...node, answer: answer.value });
-      if (context.output === "text") context.io.out(`${escapeControlChars(node.label)}: handed over\n`);
-      return answer;
+    async work(node, { context }) {
+      const { label, client } = node;
+      run.report(label, "restarting k0s");
+      const started = run.changes.track(node, "", "handover started", await client.post(HANDOVER_PATH, {}));
+      if (!started.ok) return started;
+      answers.set(label, started.value.json);
+      const ended = await followAndRecord(run, node, started.value.json.operation, "handed over");
+      if (ended.ok) printProgress(context, `${label}: handed over`);
+      return ended;
     },
   });
-  if (failure !== undefined) {
-    const remaining = pending.filter((node) => ![failure.node, ...done].some(({ label }) => label === node.label));
-    return partialFailure(failure, nodes, [...done, ...nodes.filter(isDone)], remaining);
-  }
-  printResults(
-    context,
-    nodes.map((node) => done.find(({ label }) => label === node.label) ?? node),
-  );
-  return ok(cctlExitCodes.done);
-}
-
-const isDone = ({ answer }: PlannedController): boolean => answer.status === "unchanged";
-
-async function handOverOne(
-  context: CctlContext,
-  { client }: PlannedController,
-): Promise<Result<HandoverAnswer, AppError>> {
-  const started = await client.post(HANDOVER_PATH, {});
-  if (!started.ok) return started;
-  const answer = started.value.json;
-  if (answer.operation === undefined) return ok(answer);
-  const followed = await followOperation(context, client, answer.operation);
-  return followed.ok ? ok(answer) : followed;
-}
-
-function partialFailure(
-  { node, error }: { readonly node: PlannedController; readonly error: AppError },
-  nodes: readonly PlannedController[],
-  done: readonly PlannedController[],
-  remaining: readonly PlannedController[],
-): Result<never, AppError> {
-  if (nodes.length === 1) return { ok: false, error };
-  const cause = stripNodeNameFromError(node.label, error);
-  return fail(error.code, `the CNI handover failed on ${node.label}; the remaining controllers were not changed`, {
-    cause,
-    details: [
-      ...done.map(({ label }) => `${label}: handed over`),
-      `${node.label}: ${formatError(cause).split("\n")[0] ?? cause.message}`,
-      ...remaining.map(({ label }) => `${label}: unchanged`),
-    ],
-    hint: "fix the problem, then run the command again with all controllers; completed handovers are kept",
-  });
-}
-
-/** Prints JSON or YAML output: the response itself for one node, or a list by node for several. */
-function printResults(context: CctlContext, nodes: readonly PlannedController[]): void {
-  if (context.output === "text") return;
-  printJsonOrYaml(
-    context,
-    nodes.length === 1 ? nodes[0]?.answer : nodes.map(({ label, answer }) => ({ node: label, answer })),
+  return failuresToResult(
+    failures,
+    (label) => `the CNI handover stopped at ${label}`,
+    "fix the problem, then run the command again with all controllers; completed handovers are kept",
   );
 }

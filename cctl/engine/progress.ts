@@ -7,7 +7,11 @@ export type ReportProgress = (name: string, activity: string) => void;
 /** A message that differs from the previous one only in its numbers, such as a countdown, is printed this often. */
 const REPEAT_AFTER_MS = 30_000;
 
-export function createProgressReporter({ io, clock }: CctlContext, names: readonly string[]): ReportProgress {
+export function createProgressReporter(
+  { io, clock }: CctlContext,
+  names: readonly string[],
+  print = io.err,
+): ReportProgress {
   const startedAtMs = clock.monotonicMs();
   const width = Math.max(...names.map(({ length }) => length));
   const printed = new Map<string, { readonly activity: string; readonly atMs: number }>();
@@ -19,6 +23,13 @@ export function createProgressReporter({ io, clock }: CctlContext, names: readon
     if (isSimilar && atMs - last.atMs < REPEAT_AFTER_MS) return;
     printed.set(name, { activity, atMs });
     const elapsed = `${Math.round((atMs - startedAtMs) / 1000)}s`;
-    io.err(`${elapsed.padStart(5)}  ${name.padEnd(width)}  ${escapeControlChars(activity)}\n`);
+    print(`${elapsed.padStart(5)}  ${name.padEnd(width)}  ${escapeControlChars(activity)}\n`);
   };
 }
+
+export const formatLines = (lines: readonly string[]): string =>
+  lines.map((line) => `${escapeControlChars(line)}\n`).join("");
+
+/** Prints a line of progress after the plan: on standard output, unless that is reserved for JSON or YAML. */
+export const printProgress = ({ io, output }: CctlContext, line: string): void =>
+  (output === "text" ? io.out : io.err)(formatLines([line]));

@@ -2,10 +2,10 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { escapeControlChars } from "../output/printable.ts";
 import { type LiveNode, type RunNode, runsControlPlane } from "./model.ts";
-import type { ReportProgress } from "./progress.ts";
+import { type ReportProgress, formatLines } from "./progress.ts";
 import { type ChangeRecord, createChangeRecord } from "./record.ts";
+import { followOperation } from "../shell/follow.ts";
 
 export interface Run {
   readonly context: CctlContext;
@@ -27,14 +27,11 @@ export type RunOptions = Partial<Pick<Run, "hasSoleController" | "report" | "cha
 
 /** Creates a run that reaches the cluster through the controllers among `nodes`. */
 export function createRun(context: CctlContext, nodes: readonly RunNode[], options: RunOptions = {}): Run {
-  const printProgress: ReportProgress = (label, activity) => {
-    if (context.output === "text") context.io.err(`${escapeControlChars(`${label}: ${activity}`)}\n`);
-  };
   return {
     context,
     controllers: nodes.filter(runsControlPlane),
     hasSoleController: options.hasSoleController ?? false,
-    report: options.report ?? printProgress,
+    report: options.report ?? ((label, activity) => context.io.err(formatLines([`${label}: ${activity}`]))),
     changes: options.changes ?? createChangeRecord(),
     etags: new Map(),
     leader: options.leader,
@@ -50,4 +47,18 @@ export async function saveEtags(run: Run, nodes: readonly LiveNode[]): Promise<R
     if (config.ok) run.etags.set(label, config.value.json.etag);
   }
   return ok(undefined);
+}
+
+/** Follows the operation that a node has started, if any, and records its end. `done` is the state after a success. */
+export async function followAndRecord(
+  { context, changes }: Run,
+  node: LiveNode,
+  operation: string | undefined,
+  done: string,
+): Promise<Result<unknown, AppError>> {
+  const ended = operation === undefined ? ok(undefined) : await followOperation(context, node.client, operation);
+  if (ended.ok) changes.set(node, "", done);
+  else if (ended.error.code === "rolled-back") changes.set(node, "", "failed and was rolled back");
+  else if (ended.error.code === "operation") changes.set(node, "", "failed");
+  return ended;
 }

@@ -6,13 +6,18 @@ import { ok } from "../../lib/core/result.ts";
 import { type Operation, isOperationFinished } from "../../api/records.ts";
 import type { NodeClient } from "../client/client.ts";
 import { listOperations } from "../shell/follow.ts";
-import { type Known, type NodeSnapshot, type RunNode, runsControlPlane } from "./model.ts";
+import { type Known, type NodeSnapshot, type RunNode, runsControlPlane, type LiveNode } from "./model.ts";
+
+export async function readLiveNode(client: NodeClient): Promise<Known<LiveNode>> {
+  const response = await client.get("/v1/node");
+  return response.ok ? ok({ label: client.label, client, status: response.value.json }) : response;
+}
 
 /** Reads a node's status, its document and the change that awaits confirmation. */
 export async function inspectNode(client: NodeClient, label = client.label): Promise<Known<NodeSnapshot>> {
-  const response = await client.get("/v1/node");
-  if (!response.ok) return response;
-  const status = response.value.json;
+  const live = await readLiveNode(client);
+  if (!live.ok) return live;
+  const { status } = live.value;
   const open = status.bootstrapped ? await findOpenOperation(client) : ok(undefined);
   if (!open.ok) return open;
   const operation =

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { startNodeQueries } from "../cluster/each-node.ts";
+import { startNodeQueries } from "../engine/load.ts";
 import { MAX_CONCURRENT_NODES, queryWithDeadline } from "./many-nodes.ts";
 
 const contextWith = (signal = new AbortController().signal): CctlContext => ({ io: { signal } }) as CctlContext;

@@ -5,10 +5,9 @@ import type { UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { type NodeClient, createNodeClient } from "../client/client.ts";
+import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { explainTooOld } from "../client/too-old.ts";
-import { escapeControlChars } from "../output/printable.ts";
 import { type CheckedUpgradeNode, type UpgradeNode, TRIAL_BOOT_ROUTES, type UpgradeCommandOptions } from "./model.ts";
 import { type BundleSelector, architectureOf } from "./select-bundle.ts";
 import { uploadUpgradeBundle } from "./upload.ts";
@@ -18,38 +17,18 @@ import {
   followUpgradeOperation,
   type UpgradeStep,
 } from "./watch.ts";
+import { readLiveNode } from "../engine/snapshot.ts";
+import { printProgress } from "../engine/progress.ts";
 
-/** Prints a line about one node, in text output only. */
-export function printNodeMessage(context: CctlContext, client: NodeClient, text: string): void {
-  if (context.output === "text") context.io.out(`${escapeControlChars(`${client.label}: ${text}`)}\n`);
-}
+export const printNodeMessage = (context: CctlContext, { label }: Pick<NodeClient, "label">, text: string): void =>
+  printProgress(context, `${label}: ${text}`);
 
-export async function loadUpgradeNodes(
-  context: CctlContext,
-  addresses: readonly string[],
-): Promise<Result<readonly UpgradeNode[], AppError>> {
-  const nodes: UpgradeNode[] = [];
-  for (const address of addresses) {
-    // Text output keeps the client from printing refusals, which must not be mixed into the command's single JSON or
-    // YAML result.
-    const client = await createNodeClient(context, address, { isUpgrading: true });
-    if (!client.ok) return client;
-    const { label } = client.value;
-    if (nodes.some((one) => one.label === label)) return fail("usage", `node ${label} is listed twice`);
-    const inspected = await inspectNode(client.value);
-    if (!inspected.ok) return inspected;
-    nodes.push(inspected.value);
-  }
-  return ok(nodes);
-}
-
-async function inspectNode(client: NodeClient): Promise<Result<UpgradeNode, AppError>> {
+export async function readUpgradeNode(client: NodeClient): Promise<Result<UpgradeNode, AppError>> {
   const releases = await fetchUpgradeStatus(client);
   if (!releases.ok) return releases;
-  const response = await client.get("/v1/node");
-  if (!response.ok) return response;
-  const status = response.value.json;
-  return ok({ label: client.label, name: status.hostname.toLowerCase(), client, status, releases: releases.value });
+  const node = await readLiveNode(client);
+  if (!node.ok) return node;
+  return ok({ ...node.value, name: node.value.status.hostname.toLowerCase(), releases: releases.value });
 }
 
 export async function fetchUpgradeStatus(client: NodeClient): Promise<Result<UpgradeAnswer, AppError>> {
@@ -98,7 +77,7 @@ export async function waitForRunningUpgrade(
     `operation ${operation.id} (${operation.kind}) is in progress; waiting for it to finish`,
   );
   const finished = await followUpgradeOperation(context, client, operation.id, upgradeUnreachableTimeoutMs(options));
-  return finished.ok ? inspectNode(client) : finished;
+  return finished.ok ? readUpgradeNode(client) : finished;
 }
 
 /** The images of one release have a different digest for each architecture. */

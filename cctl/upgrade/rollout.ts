@@ -5,7 +5,6 @@
 import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import { type AppError, appError, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../shell/print-response.ts";
 import { printTunnelLoss } from "../actions/tunnel-warning.ts";
 import type { CctlContext } from "../cli/context.ts";
@@ -14,7 +13,7 @@ import { formatLabels } from "../engine/model.ts";
 import { createChangeRecord } from "../engine/record.ts";
 import { createRun } from "../engine/run.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { loadUpgradeNodes, planUpgradeOnEachNode, waitForRunningUpgrade } from "./check.ts";
+import { planUpgradeOnEachNode, waitForRunningUpgrade, printNodeMessage, readUpgradeNode } from "./check.ts";
 import { hasLeftoverLeaseOrCordon, loadUpgradeCluster, uncordonAndReleaseLease } from "./cluster.ts";
 import { type Rollout, executeUpgradePhases } from "./execute.ts";
 import type {
@@ -29,6 +28,8 @@ import { type UpgradePhase, planUpgradePhases } from "./phases.ts";
 import { checkWorkersNotNewer, isWorkerNode, selectPreUpgradeBackupNodes } from "./plan.ts";
 import { type BundleSelector, openBundleSelector } from "./select-bundle.ts";
 import { upgradeOutcomeFromError } from "./upgrade-node.ts";
+import { loadNodes } from "../engine/load.ts";
+import { confirmPlan } from "../shell/change.ts";
 
 export async function runUpgradeRollout(
   context: CctlContext,
@@ -94,27 +95,22 @@ async function executeRollout(
 ): Promise<Result<void, AppError>> {
   const selector = options.bundle === undefined ? ok(undefined) : await openBundleSelector(context, options.bundle);
   if (!selector.ok) return selector;
-  const nodes = await loadUpgradeNodes(context, options.addresses);
-  if (!nodes.ok) return nodes;
-  const checked = options.checkIdentities?.(
-    nodes.value.map(({ client, status }) => ({ address: client.pin.address, node: status })),
-  );
-  if (checked?.ok === false) return checked;
-  progress.nodes = nodes.value;
-  const via = await loadUpgradeNodes(context, options.via);
+  const { addresses, checkIdentities } = options;
+  const loaded = await loadNodes(context, addresses, readUpgradeNode, { isUpgrading: true, checkIdentities });
+  if (!loaded.ok) return loaded;
+  progress.nodes = loaded.value.nodes;
+  const via = await loadNodes(context, options.via, readUpgradeNode, { isUpgrading: true });
   if (!via.ok) return via;
-  const initial = nodes.value.map(({ releases }) => releases);
+  const initial = progress.nodes.map(({ releases }) => releases);
   const waited = await waitForRunningOperations(context, options, progress);
   // After a failed trial boot, continue anyway, because a cordon and the Lease may need releasing.
   if (!waited.ok && waited.error.code !== "rolled-back") return waited;
-  const found = await loadUpgradeCluster(context, options, { nodes: progress.nodes, via: via.value });
+  const found = await loadUpgradeCluster(context, options, { nodes: progress.nodes, via: via.value.nodes });
   if (!found.ok) return waited.ok ? found : waited;
   const cluster = found.value;
   const run = createRun(context, cluster?.controllers ?? [], {
     leader: cluster?.first.controlPlane.leader,
-    report(label, activity) {
-      if (context.output === "text") context.io.out(`${escapeControlChars(`${label}: ${activity}`)}\n`);
-    },
+    report: (label, activity) => printNodeMessage(context, { label }, activity),
   });
   progress.hasHold =
     cluster !== undefined && !options.isDryRun && !options.isStageOnly && hasLeftoverLeaseOrCordon(cluster);
@@ -185,13 +181,11 @@ async function planAndUpgrade(
     cluster: cluster?.first,
     paint: context.paint,
   });
-  if (context.output === "text") context.io.out(text);
-  else if (context.io.ask !== undefined && !context.hasYesFlag && !options.isDryRun) context.io.err(text);
   if (!options.isStageOnly) for (const { client, status } of order) printTunnelLoss(context, "reboot", client, status);
-  if (options.isDryRun) return ok(undefined);
   const verb = options.isStageOnly ? "Stage this release on" : CONFIRMATION_VERBS[options.way];
-  const agreed = await requireUserConfirmation(context, `${verb} ${formatLabels(order)}`);
-  if (!agreed.ok) return agreed;
+  const question = options.isDryRun ? undefined : `${verb} ${formatLabels(order)}`;
+  const agreed = await confirmPlan(context, { text, question });
+  if (!agreed.ok || options.isDryRun) return agreed;
   return executeUpgradePhases({ ...rollout, backupNodes, cluster: options.isStageOnly ? undefined : cluster }, phases);
 }
 

@@ -23,7 +23,7 @@ test("rotates the named nodes, then all known ones, and a rerun catches up a nod
   fleet.nodes[1].isAway = true;
   const result = await fleet.type("ca rotate --to new", { answers: ["y"] });
   expect(result.all).toMatch(
-    /n1 \(N1\) already trusts the CA in new\n.*skipping n2 \(N2\).*\nSwitch n3 \(N3\) to the CA/,
+    /n1 \(N1\) already trusts the CA in new\n.*skipping n2 \(N2\).*\nn3 \(N3\) will trust only the CA in new\nSwitch n3 \(N3\) to the CA/,
   );
   expect([result.status, hasNewCa()]).toEqual([3, [true, false, true]]);
   fleet.nodes[1].isAway = false;

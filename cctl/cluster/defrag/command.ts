@@ -8,18 +8,17 @@ import {
 } from "../../../api/messages/datastore.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
-import { type Result, err, ok } from "../../../lib/core/result.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
+import { type Result, ok } from "../../../lib/core/result.ts";
+import type { CctlCommand, CctlContext } from "../../cli/context.ts";
 import { requiredClusterFileFlag } from "../../cli/required-cluster-file.ts";
-import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
-import { followOperation } from "../../shell/follow.ts";
-import { printJsonOrYaml } from "../../shell/print-response.ts";
-import { executePhases, failuresToResult, withChangeRecord } from "../../engine/execute.ts";
+import { failuresToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
-import { type Run, createRun } from "../../engine/run.ts";
-import { escapeControlChars } from "../../output/printable.ts";
+import { type Run, createRun, followAndRecord } from "../../engine/run.ts";
 import { type DefragPhase, type EtcdNode, planDefrag } from "./plan.ts";
 import { surveyEtcdNodes } from "./survey.ts";
+import { runPlan } from "../../engine/run-plan.ts";
+import { formatLines, printProgress } from "../../engine/progress.ts";
+import { selectNodes } from "../../nodes/cluster-nodes.ts";
 
 export const clusterDefragCommand: CctlCommand = {
   words: ["cluster", "defrag"],
@@ -33,56 +32,37 @@ export const clusterDefragCommand: CctlCommand = {
 interface MemberReport {
   readonly name: string;
   readonly before: DatastoreAnswer;
-  /** Absent in a dry run. */
-  readonly after?: DatastoreAnswer;
-}
-
-function printLine({ output, io }: CctlContext, line: string): void {
-  if (output === "text") io.out(`${escapeControlChars(line)}\n`);
+  readonly after: DatastoreAnswer;
 }
 
 async function defragmentCluster(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const nodes = await surveyEtcdNodes(context, args);
-  const phase = nodes.ok ? planDefrag(nodes.value) : nodes;
+  const selected = await selectNodes(context, args);
+  const surveyed = selected.ok ? await surveyEtcdNodes(context, selected.value) : selected;
+  const phase = surveyed.ok ? planDefrag(surveyed.value) : surveyed;
   if (!phase.ok) return phase;
-  for (const [at, step] of phase.value.steps.entries()) printLine(context, `${at + 1}. ${step}`);
-  printLine(
-    context,
-    "a controller's Kubernetes API pauses during its turn; pods keep running, and no object is deleted",
-  );
-  const members: Result<readonly MemberReport[], AppError> = args.flags.has("dry-run")
-    ? ok(phase.value.nodes.map(({ member }) => ({ name: member.name, before: member.datastore })))
-    : await confirmAndExecute(context, phase.value);
-  if (!members.ok) return members;
-  if (context.output !== "text") printJsonOrYaml(context, { members: members.value });
-  return ok(cctlExitCodes.done);
-}
-
-async function confirmAndExecute(
-  context: CctlContext,
-  phase: DefragPhase,
-): Promise<Result<readonly MemberReport[], AppError>> {
-  const agreed = await requireUserConfirmation(context, "Defragment etcd");
-  if (!agreed.ok) return agreed;
-  const run = createRun(context, phase.nodes);
-  const executed = await executePhases(run, [phase], { defrag: defragmentInTurn });
-  const verified = executed.ok ? await verifyMembers(context, phase.nodes) : executed;
-  return verified.ok
-    ? verified
-    : err(withChangeRecord(verified.error, run.changes, "fix the cause, then run the same command again"));
+  const { nodes, steps } = phase.value;
+  const note = "a controller's Kubernetes API pauses during its turn; pods keep running, and no object is deleted";
+  return runPlan(createRun(context, nodes), args, {
+    text: formatLines([...steps.map((step, at) => `${at + 1}. ${step}`), note]),
+    data: { members: nodes.map(({ member }) => ({ name: member.name, before: member.datastore })) },
+    question: "Defragment etcd",
+    phases: [phase.value],
+    executors: { defrag: defragmentInTurn },
+    async finish() {
+      const members = await verifyMembers(context, nodes);
+      return members.ok ? ok({ text: "", data: { members: members.value } }) : members;
+    },
+  });
 }
 
 /** Each node checks the other members again when its turn comes. */
 async function defragmentInTurn(run: Run, { nodes }: DefragPhase): Promise<Result<void, AppError>> {
   const failures = await forEachNode(run, nodes, {
-    async work(node, { context, remaining }) {
+    async work(node, { remaining }) {
       run.report(node.label, "defragmenting");
       const response = await node.client.post("/v1/etcd/defrag", { last: remaining.length === 0 });
       const started = run.changes.track(node, "", "defragmentation started", response);
-      const ended = started.ok ? await followOperation(context, node.client, started.value.json.operation) : started;
-      if (ended.ok) run.changes.set(node, "", "defragmented");
-      else if (ended.error.code === "operation") run.changes.set(node, "", "its defrag operation failed");
-      return ended;
+      return started.ok ? followAndRecord(run, node, started.value.json.operation, "defragmented") : started;
     },
   });
   return failuresToResult(failures, (label) => `the defragmentation stopped at ${label}`);
@@ -94,12 +74,12 @@ async function verifyMembers(
   nodes: readonly EtcdNode[],
 ): Promise<Result<readonly MemberReport[], AppError>> {
   const command = `cctl cluster defrag ${nodes.map(({ client }) => client.name).join(" ")}`;
-  const reports: Required<MemberReport>[] = [];
+  const reports: MemberReport[] = [];
   for (const { label, client, member } of nodes) {
     const response = await client.get("/v1/etcd");
     if (!response.ok) return response;
     const after = response.value.json.datastore;
-    printLine(context, `${label}: now ${describeDatastoreSize(after)}`);
+    printProgress(context, `${label}: now ${describeDatastoreSize(after)}`);
     reports.push({ name: member.name, before: member.datastore, after });
   }
   const full =
@@ -109,7 +89,7 @@ async function verifyMembers(
     const hint = formatLiveDataHint(full.after, command);
     return fail("no-room", `the datastore on ${full.name} is still full: ${describeDatastore(full.after)}`, { hint });
   }
-  printLine(context, "finished: etcd has no alarm, and a test write succeeded");
+  printProgress(context, "finished: etcd has no alarm, and a test write succeeded");
   const nearlyFull = reports.find(({ after }) => isNearQuota(after));
   if (nearlyFull !== undefined)
     context.io.err(

@@ -8,7 +8,6 @@ import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { requireClusterFilePath, requiredClusterFileFlag } from "../../cli/required-cluster-file.ts";
 import { type ClusterFileNodes, notEnrolledError, readClusterFileNodes } from "../../nodes/cluster-nodes.ts";
-import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
 import { MAX_CONCURRENT_NODES } from "../../nodes/many-nodes.ts";
 import { POWER_OFF_CAVEAT, requestPowerOff, waitUntilNodeIsSilent } from "../../actions/power-off.ts";
 import { printJsonOrYaml } from "../../shell/print-response.ts";
@@ -24,6 +23,8 @@ import { SHUTDOWN_OUTCOME_LABELS, formatShutdownPlan } from "./output.ts";
 import { isShuttingDown, listPowerOffGroups } from "./plan.ts";
 import { type ShutdownSurvey, surveyAndPlanShutdown } from "./survey.ts";
 import { releaseClusterVolumes } from "./volumes.ts";
+import { formatLines, printProgress } from "../../engine/progress.ts";
+import { confirmPlan } from "../../shell/change.ts";
 
 export const clusterShutdownCommand: CctlCommand = {
   words: ["cluster", "shutdown"],
@@ -46,7 +47,6 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
   const survey = await surveyAndPlanShutdown(run.context, file.value);
   if (!survey.ok) return survey;
   const { machines, plan } = survey.value;
-  for (const line of formatShutdownPlan(file.value.clusterName, survey.value)) run.print(line);
   const groups = listPowerOffGroups(plan);
   const lostTunnels = groups
     .flat()
@@ -54,8 +54,12 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
   for (const warning of [...plan.warnings, ...lostTunnels]) run.warn(warning);
 
   const isDryRun = flags.has("dry-run");
-  const result =
-    isDryRun || plan.phases.length === 0 ? ok(undefined) : await confirmAndExecute(run, file.value, survey.value);
+  const count = groups.flat().length;
+  const question = `Shut down ${count} ${count === 1 ? "machine" : "machines"} of cluster ${file.value.clusterName}`;
+  const shouldExecute = !isDryRun && count > 0;
+  const text = formatLines(formatShutdownPlan(file.value.clusterName, survey.value));
+  const agreed = await confirmPlan(context, { text, question: shouldExecute ? question : undefined });
+  const result = agreed.ok && shouldExecute ? await executeShutdown(run, file.value, survey.value) : agreed;
   const rows = machines.map((machine) => {
     const step = groups.findIndex((members) => members.some(({ name }) => name === machine.name)) + 1;
     return {
@@ -78,7 +82,7 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
       hint: "run the same command again to continue; machines that are off are skipped",
     });
   }
-  if (run.outcomes.size > 0) run.print(POWER_OFF_CAVEAT);
+  if (run.outcomes.size > 0) printProgress(run.context, POWER_OFF_CAVEAT);
   if (isDryRun) return ok(cctlExitCodes.done);
   if (notEnrolled.length > 0)
     return fail("not-enrolled", "not every machine was shut down", {
@@ -93,40 +97,25 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
 }
 
 function createShutdownRun(context: CctlContext): ShutdownRun {
-  const { io, output } = context;
   const warnings: string[] = [];
-  const printed = new Set<string>();
-  const warnOnce = (text: string): void => {
-    if (!printed.has(text)) io.err(text);
-    printed.add(text);
-  };
-  const store = withNodeListReadOnce(context.store);
   return {
-    ...createRun({ ...context, output: "text", store, io: { ...io, err: warnOnce } }, []),
-    print: (line) => void (output === "text" && io.out(`${escapeControlChars(line)}\n`)),
+    ...createRun({ ...context, store: withNodeListReadOnce(context.store) }, []),
     warn(warning) {
       warnings.push(warning);
-      io.err(`cctl: warning: ${escapeControlChars(warning)}\n`);
+      context.notify(`warning: ${escapeControlChars(warning)}`);
     },
     warnings,
     outcomes: new Map(),
   };
 }
 
-async function confirmAndExecute(
+async function executeShutdown(
   run: ShutdownRun,
   file: ClusterFileNodes,
   { plan }: ShutdownSurvey,
 ): Promise<Result<void, AppError>> {
   const { context } = run;
-  const names = new Set(
-    listPowerOffGroups(plan)
-      .flat()
-      .map(({ name }) => name),
-  );
-  const question = `Shut down ${names.size} ${names.size === 1 ? "machine" : "machines"} of cluster ${file.clusterName}`;
-  const agreed = await requireUserConfirmation(context, question);
-  if (!agreed.ok) return agreed;
+  const names = new Set(plan.phases.flatMap(({ nodes }) => nodes.map(({ name }) => name)));
   if (!context.hasYesFlag) {
     // An upgrade may have started while the question was open, and a node accepts a shutdown during an upgrade.
     const machines = file.machines.filter(({ machine }) => names.has(machine.name));
@@ -143,7 +132,7 @@ async function powerOffTogether(
   run: ShutdownRun,
   machines: readonly RunningMachine[],
 ): Promise<Result<void, AppError>> {
-  run.print(`shutting down ${formatLabels(machines)}`);
+  printProgress(run.context, `shutting down ${formatLabels(machines)}`);
   const failures = await forEachNode(run, machines, {
     batchSize: MAX_CONCURRENT_NODES,
     work: (machine) => shutDownMachine(run, machine),
@@ -152,7 +141,7 @@ async function powerOffTogether(
 }
 
 async function shutDownMachine(
-  { context, print, outcomes }: ShutdownRun,
+  { context, outcomes }: ShutdownRun,
   machine: RunningMachine,
 ): Promise<Result<void, AppError>> {
   const { name, address, client } = machine;
@@ -162,6 +151,6 @@ async function shutDownMachine(
   const silent = await waitUntilNodeIsSilent(context, { name: address, label: client.label });
   if (!silent.ok) return silent;
   outcomes.set(name, "stopped");
-  print(`${name}: ${SHUTDOWN_OUTCOME_LABELS.stopped}`);
+  printProgress(context, `${name}: ${SHUTDOWN_OUTCOME_LABELS.stopped}`);
   return silent;
 }

@@ -3,7 +3,7 @@ import type { LiveNode, Phase } from "../../engine/model.ts";
 import type { Run } from "../../engine/run.ts";
 
 /** A machine of the cluster file, as the command found it. */
-export type SurveyedMachine = { readonly name: string } & (
+export type SurveyedMachine = { readonly name: string; readonly label: string } & (
   | ({ readonly state: "running"; readonly address: string } & LiveNode)
   | { readonly state: "unreachable"; readonly address: string; readonly reason: string }
   | { readonly state: "not-enrolled"; readonly address?: undefined }
@@ -27,9 +27,7 @@ export interface ShutdownPlan {
 /** The values of `outcome` in the JSON output. docs/guides/shut-down.md explains them. */
 export type ShutdownOutcome = "stopped" | "requested" | "failed" | "untouched" | "unreachable" | "not-enrolled";
 
-/** Its context prints no refusals, because the command prints one JSON document of its own. */
 export interface ShutdownRun extends Run {
-  readonly print: (line: string) => void;
   /** Prints a warning and adds it to `warnings`. */
   readonly warn: (warning: string) => void;
   readonly warnings: readonly string[];

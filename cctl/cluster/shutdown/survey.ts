@@ -1,16 +1,16 @@
 /** Finds out which machines of a cluster file are running, and what their cluster reports. */
 import type { UpgradeClusterAnswer } from "../../../api/upgrade-cluster.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
-import { type Result, collectResults, ok } from "../../../lib/core/result.ts";
+import { type Result, ok } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
-import { createNodeClient } from "../../client/client.ts";
+import type { NodeClient } from "../../client/client.ts";
 import type { ClusterFileNodes } from "../../nodes/cluster-nodes.ts";
 import { getWithDeadline } from "../../actions/power-off.ts";
 import type { Known } from "../../engine/model.ts";
-import { formatNodeNameAndAddress, stripNodeNameFromError } from "../../store/pins.ts";
+import { stripNodeNameFromError } from "../../store/pins.ts";
 import type { RunningMachine, ShutdownPlan, SurveyedMachine } from "./model.ts";
 import { isClusterController, planClusterShutdown } from "./plan.ts";
-import { mapConcurrently } from "../../nodes/many-nodes.ts";
+import { loadNodes } from "../../engine/load.ts";
 
 /** A status can be slow on a controller whose etcd has no quorum. */
 const STATUS_TIMEOUT_MS = 90_000;
@@ -24,12 +24,17 @@ export async function surveyAndPlanShutdown(
   context: CctlContext,
   file: ClusterFileNodes,
 ): Promise<Result<ShutdownSurvey, AppError>> {
-  const surveyed = collectResults(await mapConcurrently(file.machines, (entry) => surveyMachine(context, entry)));
-  if (!surveyed.ok) return surveyed;
-  const machines = surveyed.value;
+  const names = new Map(
+    file.machines.flatMap(({ machine, pinned }) => (pinned ? [[pinned.address, machine.name]] : [])),
+  );
+  const read = (client: NodeClient) => surveyMachine(context, client, names.get(client.pin.address) ?? client.name);
+  const loaded = await loadNodes(context, [...names.keys()], read, { checkIdentities: file.checkIdentities });
+  if (!loaded.ok) return loaded;
+  const found = new Map(loaded.value.nodes.map((machine) => [machine.name, machine]));
+  const machines = file.machines.map(
+    ({ machine: { name } }): SurveyedMachine => found.get(name) ?? { name, label: name, state: "not-enrolled" },
+  );
   const running = machines.filter((machine) => machine.state === "running");
-  const checked = file.checkIdentities(running.map(({ address, status }) => ({ address, node: status })));
-  if (!checked.ok) return checked;
   const cluster = await readClusterStateInTime(context, running.filter(isClusterController));
   if (context.io.signal.aborted) return fail("interrupted", "interrupted; nothing was shut down");
   const plan = planClusterShutdown(file.clusterName, machines, cluster);
@@ -48,26 +53,16 @@ async function readClusterStateInTime(
   return response.ok ? ok(response.value.json) : response;
 }
 
-async function surveyMachine(
-  context: CctlContext,
-  { machine: { name }, pinned }: ClusterFileNodes["machines"][number],
-): Promise<Result<SurveyedMachine, AppError>> {
-  if (pinned === undefined) return ok({ name, state: "not-enrolled" });
-  const { address } = pinned;
+async function surveyMachine(context: CctlContext, client: NodeClient, name: string): Promise<Known<SurveyedMachine>> {
+  const { address } = client.pin;
   // The cheap request comes first, so that a machine with a slow status is not mistaken for one that is off.
   const health = await getWithDeadline(context, address, "/v1/health");
   if (!health.ok && health.error.code === "unreachable") {
-    const reason = stripNodeNameFromError(formatNodeNameAndAddress(pinned), health.error).message;
-    return ok({ name, state: "unreachable", address, reason });
+    const reason = stripNodeNameFromError(client.label, health.error).message;
+    return ok({ name, label: name, state: "unreachable", address, reason });
   }
   const status = health.ok
     ? await getWithDeadline(context, address, "/v1/node", { withinMs: STATUS_TIMEOUT_MS })
     : health;
-  if (!status.ok)
-    return fail(status.error.code, `failed to get the status of ${name}; nothing was shut down`, {
-      cause: status.error,
-    });
-  const client = await createNodeClient(context, address);
-  if (!client.ok) return client;
-  return ok({ name, label: name, state: "running", address, client: client.value, status: status.value.json });
+  return status.ok ? ok({ name, label: name, state: "running", address, client, status: status.value.json }) : status;
 }

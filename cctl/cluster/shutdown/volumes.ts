@@ -9,6 +9,7 @@ import { isUnknownRoute } from "../../client/too-old.ts";
 import type { RunningMachine, ShutdownRun } from "./model.ts";
 import { isShuttingDown } from "./plan.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
+import { printProgress } from "../../engine/progress.ts";
 
 const POLL_INTERVAL_MS = 2_000;
 
@@ -20,7 +21,7 @@ export async function releaseClusterVolumes(
   const selected = await selectMachinesToRelease(run, machines);
   if (!selected.ok) return selected;
   if (selected.value.length === 0) return ok(undefined);
-  run.print("stopping k0s and the pods that use volumes, and unmounting the volumes");
+  printProgress(run.context, "stopping k0s and the pods that use volumes, and unmounting the volumes");
   const requested = await runOnEach(selected.value, async (machine) => {
     const response = await machine.client.post(RELEASE_POD_VOLUMES_ROUTE, {});
     if (response.ok) run.changes.set(machine, "k0s", "told to stop");

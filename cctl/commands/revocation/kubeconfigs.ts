@@ -5,10 +5,10 @@ import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { type ApiResponse, createNodeClient, type NodeClient } from "../../client/client.ts";
-import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
 import { printResponse } from "../../shell/print-response.ts";
 import { explainTooOld } from "../../client/too-old.ts";
 import { formatGrantTable, REVOCATION_LIMIT_NOTE } from "../../output/kubeconfig-grants.ts";
+import { type Change, changeNode } from "../../shell/change.ts";
 
 export const kubeconfigGrantCommands: readonly CctlCommand[] = [
   {
@@ -25,7 +25,7 @@ export const kubeconfigGrantCommands: readonly CctlCommand[] = [
     summary: "Revoke one kubeconfig, or all of a user's, in the whole cluster",
     example: "cctl access kubeconfig revoke node1 --user bob",
     flags: [{ name: "user", value: "NAME", help: "Revoke every kubeconfig that was issued to this user" }],
-    run: revoke,
+    run: changeNode(planRevocation),
   },
 ];
 
@@ -49,14 +49,16 @@ async function list(context: CctlContext, args: ParsedArguments): Promise<Result
   return ok(cctlExitCodes.done);
 }
 
-async function revoke(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const [node = "", id] = args.positionals;
+async function planRevocation(
+  client: NodeClient,
+  args: ParsedArguments,
+  { io }: CctlContext,
+): Promise<Result<Change, AppError>> {
+  const [, id] = args.positionals;
   const user = args.flags.get("user");
   if ((id === undefined) === (user === undefined))
     return fail("usage", "access kubeconfig revoke takes either an ID or --user NAME");
-  const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
-  const listed = await fetchGrants(client.value);
+  const listed = await fetchGrants(client);
   if (!listed.ok) return listed;
   const chosen = listed.value.json.grants.filter(
     (grant) => grant.id === id || grant.user.toLowerCase() === user?.toLowerCase(),
@@ -64,16 +66,16 @@ async function revoke(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (chosen.length === 0) {
     const wanted = id === undefined ? `for the user '${user}'` : `with the ID '${id}'`;
     return fail("no-such-name", `no kubeconfig found ${wanted}; nothing was revoked`, {
-      hint: `cctl access kubeconfig list ${client.value.name}`,
+      hint: `cctl access kubeconfig list ${client.name}`,
     });
   }
-  (context.output === "text" ? context.io.out : context.io.err)(formatGrantTable(chosen));
-  const question = `Revoke ${chosen.length === 1 ? "this kubeconfig" : "these kubeconfigs"}`;
-  const agreed = await requireUserConfirmation(context, question);
-  if (!agreed.ok) return agreed;
-  const revoked = await client.value.post("/v1/kubeconfigs/revoke", { ids: chosen.map((grant) => grant.id) });
-  if (!revoked.ok) return revoked;
-  printResponse(context, revoked.value, () => "revoked\n");
-  if (chosen.some(({ role }) => role === "admin")) context.io.err(REVOCATION_LIMIT_NOTE);
-  return ok(cctlExitCodes.done);
+  return ok({
+    text: formatGrantTable(chosen),
+    question: `Revoke ${chosen.length === 1 ? "this kubeconfig" : "these kubeconfigs"}`,
+    async execute() {
+      const revoked = await client.post("/v1/kubeconfigs/revoke", { ids: chosen.map((grant) => grant.id) });
+      if (revoked.ok && chosen.some(({ role }) => role === "admin")) io.err(REVOCATION_LIMIT_NOTE);
+      return revoked.ok ? ok({ text: "revoked\n", response: revoked.value }) : revoked;
+    },
+  });
 }

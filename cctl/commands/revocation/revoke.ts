@@ -2,7 +2,6 @@
 import type { RevokeAnswer } from "../../../api/revocation.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { requireUserConfirmation } from "../../shell/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../../shell/print-response.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { createNodeClient } from "../../client/client.ts";
@@ -16,7 +15,7 @@ import {
   stripNodeNameFromError,
 } from "../../store/pins.ts";
 import { escapeControlChars } from "../../output/printable.ts";
-import { startNodeQueries } from "../../cluster/each-node.ts";
+import { startNodeQueries } from "../../engine/load.ts";
 import type { CctlStore } from "../../store/store.ts";
 import { createRevocationSyncHook, sendRevocations } from "../../client/send-revocations.ts";
 import { selectCertificatesToRevoke, type RevocationContext } from "./choose-certificates.ts";
@@ -37,6 +36,7 @@ import {
 } from "../../store/revocation-model.ts";
 import { printOperatorKubeconfigs } from "./operator-kubeconfigs.ts";
 import { formatCertificateTable } from "./report.ts";
+import { confirmPlan } from "../../shell/change.ts";
 
 export const pkiRevokeCommand: CctlCommand = {
   words: ["pki", "revoke"],
@@ -99,11 +99,8 @@ async function revoke(context: CctlContext, args: ParsedArguments): Promise<Resu
       "there are no revocations to resend; to revoke a certificate, pass NAME, --file FILE or --serial HEX",
     );
   if (newlyRevoked.length > 0) {
-    (context.output === "text" ? context.io.out : context.io.err)(formatCertificateTable(newlyRevoked));
-    const agreed = await requireUserConfirmation(
-      context,
-      `Permanently revoke ${newlyRevoked.length === 1 ? "this certificate" : "these certificates"}`,
-    );
+    const question = `Permanently revoke ${newlyRevoked.length === 1 ? "this certificate" : "these certificates"}`;
+    const agreed = await confirmPlan(context, { text: formatCertificateTable(newlyRevoked), question });
     const written = agreed.ok
       ? await updateCertificateLedger(context, (now) => withCertificatesRevoked(now, newlyRevoked, at))
       : agreed;

@@ -2,7 +2,7 @@
  * Implements `cctl access ssh`. SSH access is defined only by `access.ssh` in a node's document, so changing it is an
  * ordinary apply.
  */
-import type { ApplyAnswer, ApplyBody } from "../../../api/wire.ts";
+import type { ApplyAnswer, ApplyBody, ErrorBody } from "../../../api/wire.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { SSH_KEYS_FILE } from "../../../render/host-files.ts";
@@ -14,11 +14,10 @@ import { sendWriteWithProgress } from "../../shell/follow.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
 import {
   queryEachNode,
-  startNodeQueries,
-  confirmAndChangeEachNode,
   resolveTargetNodes,
   fetchRunningDocument,
   checkAllNodesWereReached,
+  changeEachNode,
 } from "../../cluster/each-node.ts";
 import { formatApplyPlan } from "../../output/plan.ts";
 import {
@@ -32,6 +31,10 @@ import {
   withSshKeysRemoved,
 } from "./keys.ts";
 import { readUserText } from "../../store/user-text.ts";
+import { warnAboutSkippedNodes, startNodeQueries } from "../../engine/load.ts";
+import { runChange } from "../../shell/change.ts";
+import { formatKnownNodeList } from "../../store/pins.ts";
+import { parseJson } from "../../../lib/core/json.ts";
 
 const fileFlag: FlagSpec = {
   name: "file",
@@ -162,8 +165,8 @@ async function planKeyChange(
       apply: { body, etag: running.value.etag, plan: planned.value.json },
     });
   }
-  const isSshUnsupported = planned.error.details?.some((line) => /: error: access: /.test(line)) === true;
-  return isSshUnsupported
+  const refusal = parseJson(planned.error.refusal ?? "") as Partial<ErrorBody> | undefined;
+  return refusal?.problems?.some(({ path }) => path === "access") === true
     ? fail("too-old", `${client.label} runs an older release that does not support SSH access`, {
         hint: "upgrade the node first",
       })
@@ -188,43 +191,33 @@ async function changeKeys(
   );
   if (!queried.ok) return queried;
   const { there, away } = queried.value;
-  const hasChanges = there.some(({ found }) => found.apply !== undefined);
+  const pending = there.filter(({ found }) => found.apply !== undefined);
+  const hasChanges = pending.length > 0;
   if (keyChange.verb === "revoke" && !hasChanges && away.length === 0) {
     const details = [
       ...new Set(there.flatMap(({ found }) => found.had.map((key) => `existing key: ${formatSshKey(key)}`))),
     ];
     return fail("no-such-key", "none of the nodes has that SSH key; nothing was changed", { details });
   }
-  const [isText, isDryRun] = [context.output === "text", args.flags.has("dry-run")];
-  const show = isText
-    ? context.io.out
-    : context.io.ask === undefined || context.hasYesFlag
-      ? undefined
-      : context.io.err;
-  for (const { found } of there) show?.(formatNodePlan(context, keyChange, found));
-  if (!isDryRun) {
-    const changes = there.map(({ node, found: { client, apply } }) => {
-      if (apply === undefined) return { node };
-      const write = () => client.post("/v1/config", apply.body, { "If-Match": apply.etag });
-      return { node, make: () => sendWriteWithProgress(context, client, { kind: "apply", write }) };
-    });
-    const changed = await confirmAndChangeEachNode(
-      context,
-      { changes, away },
-      (labels) => `Change the SSH keys on ${labels}`,
-    );
-    if (!changed.ok) return changed;
-    if (isText && hasChanges) context.io.out(`applied; ${LOCAL_COPY_REMINDERS[keyChange.verb]}`);
-  }
-  if (!isText) {
-    const rows = there.map(({ node, found: { keys, apply } }) => ({
-      node: node.label,
-      status: apply === undefined ? "unchanged" : isDryRun ? "planned" : "reconciled",
-      keys,
-    }));
-    printJsonOrYaml(context, rows);
-  }
-  const all = checkAllNodesWereReached(queried.value, "not changed");
+  const listRows = (status: string) =>
+    there.map(({ node, found: { keys, apply } }) => ({ node: node.label, status: apply ? status : "unchanged", keys }));
+  const changes = there.map(({ node, found: { client, apply } }) => {
+    if (apply === undefined) return { node };
+    const write = () => client.post("/v1/config", apply.body, { "If-Match": apply.etag });
+    return { node, make: () => sendWriteWithProgress(context, client, { kind: "apply", write }) };
+  });
+  warnAboutSkippedNodes(context, away);
+  const result = await runChange(context, args, {
+    text: there.map(({ found }) => formatNodePlan(context, keyChange, found)).join(""),
+    data: listRows("planned"),
+    question: hasChanges ? `Change the SSH keys on ${formatKnownNodeList(pending)}` : undefined,
+    async execute() {
+      const changed = await changeEachNode(context, changes, away);
+      const text = hasChanges ? `applied; ${LOCAL_COPY_REMINDERS[keyChange.verb]}` : "";
+      return changed.ok ? ok({ text, data: listRows("reconciled") }) : changed;
+    },
+  });
+  const all = result.ok ? checkAllNodesWereReached(queried.value, "not changed") : result;
   return all.ok ? ok(cctlExitCodes.done) : all;
 }
 
@@ -248,7 +241,7 @@ async function list(context: CctlContext, args: ParsedArguments): Promise<Result
   const nodes = await resolveTargetNodes(context, args.positionals);
   if (!nodes.ok) return nodes;
   const read = async (nodeContext: CctlContext, address: string): ReturnType<typeof fetchKeys> => {
-    const client = await createNodeClient({ ...nodeContext, output: "text" }, address);
+    const client = await createNodeClient(nodeContext, address);
     return client.ok ? fetchKeys(client.value) : client;
   };
   const responses = await Promise.all(startNodeQueries(context, nodes.value, read));

@@ -1,0 +1,104 @@
+/** Loads the nodes of a command: it connects to them, reads them in parallel, and checks that they are the right ones. */
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { type NodeClient, type NodeClientOptions, createNodeClient } from "../client/client.ts";
+import type { IdentityCheck } from "../nodes/cluster-nodes.ts";
+import { MAX_CONCURRENT_NODES, queryWithDeadline } from "../nodes/many-nodes.ts";
+import { type KnownNode, stripNodeNameFromError } from "../store/pins.ts";
+import { withNodeListReadOnce } from "../store/store.ts";
+import type { Known, RunNode } from "./model.ts";
+import { escapeControlChars } from "../output/printable.ts";
+
+export interface LoadOptions extends NodeClientOptions {
+  /** A node with one of these errors is left out. Any other error fails the command. */
+  readonly skips?: readonly AppError["code"][];
+  readonly checkIdentities?: IdentityCheck | undefined;
+}
+
+export interface SkippedNode {
+  readonly node: KnownNode;
+  readonly error: AppError;
+}
+
+export interface LoadedNodes<N> {
+  readonly nodes: readonly N[];
+  readonly skipped: readonly SkippedNode[];
+}
+
+/** Returns what `read` finds on each node, in the order of `names`. `read` must change nothing. */
+export async function loadNodes<N extends RunNode>(
+  context: CctlContext,
+  names: readonly string[],
+  read: (client: NodeClient) => Promise<Known<N>>,
+  { skips = [], checkIdentities, ...clientOptions }: LoadOptions = {},
+): Promise<Result<LoadedNodes<N>, AppError>> {
+  const targets = new Map<string, KnownNode>();
+  const shared = { ...context, store: withNodeListReadOnce(context.store) };
+  for (const name of names) {
+    const client = await createNodeClient(shared, name);
+    if (!client.ok) return client;
+    const { pin, label } = client.value;
+    if (targets.has(pin.fingerprint)) return fail("usage", `node ${label} is listed twice`);
+    targets.set(pin.fingerprint, { label, fingerprint: pin.fingerprint, addresses: [pin.address] });
+  }
+  const query: NodeQuery<N> = async (limited, address) => {
+    const client = await createNodeClient(limited, address, clientOptions);
+    return client.ok ? read(client.value) : client;
+  };
+  const results = await Promise.all(startNodeQueries(shared, [...targets.values()], query));
+  const nodes = results.flatMap(({ answer }) => (answer.ok ? [answer.value] : []));
+  const skipped = results.flatMap(({ node, answer }) => (answer.ok ? [] : { node, error: answer.error }));
+  const failed = skipped.find(({ error }) => !skips.includes(error.code));
+  if (failed !== undefined) return names.length === 1 ? err(failed.error) : failedCheck(failed);
+  const checked = checkIdentities?.(
+    nodes.flatMap(({ client, status }) => (client && status ? { address: client.pin.address, node: status } : [])),
+  );
+  return checked?.ok === false ? checked : ok({ nodes, skipped });
+}
+
+export const failedCheck = ({ node: { label }, error }: SkippedNode): Result<never, AppError> =>
+  fail(error.code, `nothing was changed on any node; the check failed on ${label}`, {
+    cause: stripNodeNameFromError(label, error),
+  });
+
+export function warnAboutSkippedNodes({ notify }: CctlContext, skipped: readonly SkippedNode[]): void {
+  for (const { node, error } of skipped)
+    notify(escapeControlChars(`warning: skipping ${node.label}: ${stripNodeNameFromError(node.label, error).message}`));
+}
+
+/**
+ * Runs `work` against each of a node's addresses until the node itself responds. If none works, returns the first
+ * address's error.
+ */
+async function tryEachNodeAddress<T>(
+  { addresses: [first = "", ...others] }: KnownNode,
+  work: (address: string) => Promise<Result<T, AppError>>,
+): Promise<Result<T, AppError>> {
+  const isAddressFailure = (result: Result<T, AppError>): boolean =>
+    !result.ok && hasErrorCode(result.error, "unreachable", "wrong-peer", "locked");
+  const result = await work(first);
+  for (const address of isAddressFailure(result) ? others : []) {
+    const retried = await work(address);
+    if (!isAddressFailure(retried)) return retried;
+  }
+  return result;
+}
+
+export type NodeQuery<T> = (context: CctlContext, address: string) => Promise<Result<T, AppError>>;
+
+/** Starts the query for every node, with limited concurrency and a deadline for each address. */
+export function startNodeQueries<T>(
+  context: CctlContext,
+  nodes: readonly KnownNode[],
+  query: NodeQuery<T>,
+): readonly Promise<{ readonly node: KnownNode; readonly answer: Result<T, AppError> }>[] {
+  const shared = { ...context, store: withNodeListReadOnce(context.store) };
+  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
+  return nodes.map(async (node) => {
+    const queryAt = (address: string): Promise<Result<T, AppError>> =>
+      queryWithDeadline(shared, node, (nodeContext) => query(nodeContext, address));
+    return { node, answer: await limit(() => tryEachNodeAddress(node, queryAt)) };
+  });
+}

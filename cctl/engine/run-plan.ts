@@ -1,0 +1,35 @@
+/** Runs a list of phases as a command, through the command shell. */
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
+import { type Result, err } from "../../lib/core/result.ts";
+import { type Change, type ChangePlan, runChange } from "../shell/change.ts";
+import { type PhaseExecutors, checkPhases, executePhases, withChangeRecord } from "./execute.ts";
+import type { Phase } from "./model.ts";
+import type { Run } from "./run.ts";
+
+export interface PhasedChange<P extends Phase> extends Pick<ChangePlan, "text" | "data" | "question"> {
+  readonly phases: readonly P[];
+  readonly executors: PhaseExecutors<P>;
+  /** Verifies and describes the result once all phases have succeeded. */
+  readonly finish: Change["execute"];
+}
+
+/** Checks the quorum before the question, so that a dry run is refused too. A plan without nodes asks nothing. */
+export async function runPlan<P extends Phase>(
+  run: Run,
+  args: Pick<ParsedArguments, "flags">,
+  { phases, executors, finish, text, data, question }: PhasedChange<P>,
+): Promise<Result<number, AppError>> {
+  const checked = await checkPhases(run, phases);
+  return runChange(run.context, args, {
+    text,
+    ...(checked.ok ? { data } : { error: withChangeRecord(checked.error, run.changes) }),
+    question: phases.some(({ nodes }) => nodes.length > 0) ? question : undefined,
+    async execute() {
+      const executed = await executePhases(run, phases, executors);
+      const outcome = executed.ok ? await finish() : executed;
+      const hint = "fix the cause, then run the same command again";
+      return outcome.ok ? outcome : err(withChangeRecord(outcome.error, run.changes, hint));
+    },
+  });
+}
