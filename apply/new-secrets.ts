@@ -17,7 +17,6 @@ import { Secret } from "../lib/core/secret.ts";
 import { resolveSecrets } from "../provision/first-boot/read-inputs.ts";
 import { passwordFileForField, isOutboundPasswordField } from "../render/outbound/passwords.ts";
 import { readOutboundPassword } from "../provision/outbound/read.ts";
-import type { AppliedConfigBaseline } from "../state/model.ts";
 import { wireguardPrivateKeyFromBytes } from "../wireguard/key.ts";
 import { overlayKeyPathsByField, renderOverlayKeyFile, overlayPrivateKeyPath } from "../wireguard/render.ts";
 import { withStoredVrrpPassword } from "./vrrp-password.ts";
@@ -26,13 +25,10 @@ import { canHaveMultipleControllers } from "../diff/cluster-content.ts";
 import { hostnameAndEtcdAddressOf } from "./cluster-content.ts";
 import { fingerprintSecret } from "../diff/fingerprint.ts";
 import type { SecretUpdate } from "./plan.ts";
-import type { ApplyRequest } from "./service/model.ts";
+import type { ParsedApply } from "./service/model.ts";
 import { isRepositoryPasswordField } from "../k0s/repository-passwords.ts";
 
-interface SecretComparison extends ApplyRequest {
-  readonly running: Document;
-  readonly proposal: Document;
-  readonly baseline: AppliedConfigBaseline;
+interface SecretComparison extends ParsedApply {
   readonly fingerprintKey: string;
 }
 
@@ -91,7 +87,7 @@ export async function findSecretChanges(host: Host, input: SecretComparison): Pr
   for (const field of after) {
     const previous = before.find((old) => identityOf(old) === identityOf(field));
     if (previous === undefined) {
-      const isFirstVrrpPassword = input.grow !== undefined && isVrrpPassword(field);
+      const isFirstVrrpPassword = input.mode?.kind === "grow" && isVrrpPassword(field);
       const first = isFirstVrrpPassword ? await readFirstVrrpPassword(host, field, input) : ok([]);
       if (!first.ok) return first;
       taken.push(...first.value);

@@ -6,7 +6,7 @@ import { collectInlineSecrets, listSecretFields } from "../config/secrets.ts";
 import type { Document } from "../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../config/load.ts";
 import { type AppError, appError, formatError } from "../lib/core/app-error.ts";
-import type { Result } from "../lib/core/result.ts";
+import { ok, type Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { waitForEtcdMembers } from "../k0s/cluster/query.ts";
 import { beginOperation, type OperationHandle, takeOperationOwnership } from "../state/runner.ts";
@@ -99,7 +99,8 @@ async function recoverAndApply(
   hold?: ApplyDecisionGate,
 ): Promise<ApplyDocumentResult> {
   const { baseline, proposal } = planned;
-  const isWorkerGrowing = planned.plan.growth !== undefined && proposal.role === "worker";
+  const { mode } = planned.plan;
+  const isWorkerGrowing = mode.kind === "grow" && proposal.role === "worker";
   const { state, timeoutMs = isWorkerGrowing ? GROWTH_TIMEOUT_MS : undefined } = dependencies;
   const recovered = await recoverInterruptedApplies(dependencies);
   if (!recovered.ok) return { status: "failed", error: recovered.error };
@@ -114,13 +115,7 @@ async function recoverAndApply(
     ...createApplyPorts(dependencies, run, planned),
     ...(hold === undefined ? {} : createWaitingPorts(dependencies, run, planned, hold)),
   };
-  const members = planned.answer.controlPlane?.members;
-  const { move, growth } = planned.plan;
-  if (move !== undefined) prepareEtcdPeerRollback(state, move);
-  const waitForAddress =
-    move && (() => waitForNewNodeAddress(ports, { document: proposal, hostname: baseline.hostname, to: move.to }));
-  const waitForEndpoint = growth && (() => waitForNewEndpoint(ports, { ...baseline, ...growth, document: proposal }));
-  const settle = waitForAddress ?? waitForEndpoint ?? (members && (() => waitForEtcdMembers(ports, members)));
+  if (mode.kind === "move") prepareEtcdPeerRollback(state, mode.node);
   const own = planned.plan.updatesNode && findOwnNode(proposal, baseline.hostname);
   const result = await applyDocument(
     {
@@ -135,13 +130,20 @@ async function recoverAndApply(
     },
     {
       ...ports,
-      ...(settle === undefined ? {} : { settle }),
+      settle: () => waitUntilRejoined(ports, planned),
       ...(own !== undefined && { updateNode: () => updateOwnNodeWithRetry(dependencies, own) }),
       ...(isFollower(planned) ? { isFollower: true as const } : {}),
     },
   );
   if (!isWorkerGrowing || result.status !== "rolled-back") return result;
   return { ...result, error: withWorkerTimeoutHint(result.error) };
+}
+
+async function waitUntilRejoined(ports: ApplyDocumentDependencies, { baseline, proposal, plan, answer }: PlannedApply) {
+  const { kind, node } = plan.mode;
+  if (kind === "move") return waitForNewNodeAddress(ports, { ...baseline, ...node, document: proposal });
+  if (kind === "grow") return waitForNewEndpoint(ports, { ...baseline, ...node, document: proposal });
+  return answer.controlPlane === undefined ? ok(undefined) : waitForEtcdMembers(ports, answer.controlPlane.members);
 }
 
 /**
@@ -269,7 +271,7 @@ const secretFieldPaths = (proposal: Document): ReadonlySet<string> =>
 
 function summarizeRenderInputs(
   { host, state }: ApplyDependencies,
-  { baseline, proposal, plan: { move, growth } }: PlannedApply,
+  { baseline, proposal, plan }: PlannedApply,
   secrets: ReadonlyMap<string, Secret>,
 ): Pick<UncommittedApply, "inputHash" | "secretFingerprints" | "moved" | "grown"> {
   const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
@@ -278,15 +280,14 @@ function summarizeRenderInputs(
   const known = Object.entries(baseline.secretFingerprints).filter(([field]) => secretFieldPaths(proposal).has(field));
   const fingerprints = { ...Object.fromEntries(known), ...computeSecretFingerprints(secrets, fingerprintKey) };
   const isHandedOver = state.handover.done() !== undefined;
-  const node = { ...baseline, addresses: (move ?? growth)?.addresses ?? baseline.addresses };
-  const hash = hashRenderInputs({ ...node, document: proposal, secrets: fingerprints, fingerprintKey, isHandedOver });
-  const moved = move && {
-    moved: { addresses: move.addresses, hasPeerAddress: move.hasPeerAddress, needsReboot: move.needsReboot === true },
+  const { kind, node } = plan.mode;
+  const { addresses } = node ?? baseline;
+  const inputs = { ...baseline, addresses, document: proposal, secrets: fingerprints, fingerprintKey, isHandedOver };
+  const moved = kind === "move" && {
+    moved: { addresses, hasPeerAddress: node.hasPeerAddress, needsReboot: node.needsReboot === true },
   };
-  const grown = growth && {
-    grown: { addresses: growth.addresses, endpoint: growth.endpoint, vrrpInterface: growth.vrrpInterface },
-  };
-  return { inputHash: hash, secretFingerprints: fingerprints, ...moved, ...grown };
+  const grown = kind === "grow" && { grown: { addresses, endpoint: node.endpoint, vrrpInterface: node.vrrpInterface } };
+  return { inputHash: hashRenderInputs(inputs), secretFingerprints: fingerprints, ...moved, ...grown };
 }
 
 /** Records the document, the baseline and any new operator CA in one transaction. */

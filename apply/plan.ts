@@ -18,11 +18,9 @@ import { renderNodeConfig, type RenderedNodeConfig } from "../render/node-config
 import type { OverwrittenHandEdit } from "./keep-hand-edits.ts";
 import { diffDocuments, type DocumentDiff } from "../diff/classify.ts";
 import { describeApplyEffects, describeLockoutRisks, describeApplyRollback, listLockoutParts } from "./consequences.ts";
-import { describeAddressMove } from "./move/describe.ts";
-import { addressMoveToFieldChange, type AddressMove } from "./move/plan.ts";
-import { type ClusterGrowth, describeGrowth, growthToFieldChanges } from "./grow/plan.ts";
+import type { FileEdit } from "./file-edit.ts";
+import { PLAIN_MODE, type PreparedMode } from "./mode.ts";
 import { type CallerConnection, describeTunnelCutByApply } from "./tunnel/caller.ts";
-import { describeTunnelChange, type PlannedTunnelChange } from "./tunnel/plan.ts";
 import { isEquivalentK0sConfig } from "../diff/overrides.ts";
 import { formatMaskedDiff } from "../diff/files.ts";
 import { listConfigPartsForFiles } from "../render/parts.ts";
@@ -59,16 +57,11 @@ export interface ApplyPlanInput {
   readonly chartPresences?: ReadonlyMap<string, ChartPresence>;
   readonly handedOver?: string;
   readonly newSecrets?: readonly SecretUpdate[];
-  readonly move?: AddressMove;
-  readonly growth?: ClusterGrowth;
-  readonly tunnels?: readonly PlannedTunnelChange[];
+  readonly mode?: PreparedMode;
   readonly caller?: CallerConnection | undefined;
-  /** The edit for new labels or taints. It includes what a move or a growth changes in the unit. */
-  readonly unit?: K0sUnitEdit | undefined;
+  /** The edit for new labels or taints. It includes, and so replaces, the mode's edit of the k0s unit. */
+  readonly unit?: FileEdit | undefined;
 }
-
-/** The k0s unit file before and after a change. It is edited in place, not rendered from the document. */
-export type K0sUnitEdit = NonNullable<AddressMove["unit"]>;
 
 /** A password or WireGuard key that the apply replaces with a new value. */
 export interface SecretUpdate {
@@ -101,8 +94,7 @@ export interface ApplyPlan {
   /** The file changes, sorted by path. Empty when the document is refused or unchanged. */
   readonly files: readonly PlannedFileChange[];
   readonly newSecrets?: readonly SecretUpdate[];
-  readonly move?: AddressMove;
-  readonly growth?: ClusterGrowth;
+  readonly mode: PreparedMode;
   /** Set if the apply updates the machine's Kubernetes Node after it has recorded the document. */
   readonly updatesNode?: true;
   readonly kubernetesNode?: KubernetesNodePlan;
@@ -119,14 +111,11 @@ export interface ApplyPlan {
 }
 
 export function planApply(input: ApplyPlanInput): ApplyPlan {
-  const { running, proposal, fingerprintKey, newSecrets = [], move, growth, tunnels = [], caller } = input;
+  const { running, proposal, fingerprintKey, newSecrets = [], mode = PLAIN_MODE, caller } = input;
   // The fields are picked one by one because callers may pass a whole baseline, which has a `document` of its own.
   const { hostname, machineId, addresses, vrrpInterface } = input.node;
   const handedOver = input.handedOver === undefined ? {} : { handedOver: input.handedOver };
-  const render = (
-    document: Document,
-    changed?: Pick<ClusterGrowth, "addresses" | "vrrpInterface">,
-  ): RenderedNodeConfig =>
+  const render = (document: Document, changed?: Partial<RecordedNodeIdentity>): RenderedNodeConfig =>
     renderNodeConfig({
       document,
       hostname,
@@ -141,7 +130,6 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
     fingerprintKey,
     acknowledgesPatch: input.acknowledgesPatch === true,
     replaced: input.replaced ?? [],
-    tunnels,
     secretChanges: newSecrets.flatMap(({ field, usedIn, change }) =>
       change === undefined
         ? []
@@ -153,14 +141,13 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
             },
           ],
     ),
-    ...(move === undefined ? {} : { addressChange: addressMoveToFieldChange(move) }),
-    ...(growth === undefined ? {} : { growthChanges: growthToFieldChanges(growth) }),
+    ...mode.changes,
     ...(input.chartPresences === undefined ? {} : { chartPresences: input.chartPresences }),
     ...handedOver,
   });
-  const emptyPlan = { files: [], charts: [], restarts: [], consequences: [], undo: [] };
+  const emptyPlan = { mode, files: [], charts: [], restarts: [], consequences: [], undo: [] };
   if (diff.result === "unchanged") return { diff, ...emptyPlan, warnings: [] };
-  const after = render(proposal, move ?? growth);
+  const after = render(proposal, mode.node);
   if (diff.result === "refused") return { diff, ...emptyPlan, warnings: after.findings };
   const before = render(running);
   const files = changedFiles(before, after, input, diff);
@@ -171,18 +158,15 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
     diff,
     files,
     newSecrets,
-    ...(move === undefined ? {} : { move }),
-    ...(growth === undefined ? {} : { growth }),
+    mode,
     charts: changedCharts(diff),
     restarts:
-      (move ?? growth) !== undefined || listConfigPartsForFiles(inUse).some(({ notice }) => notice === "restart-k0s")
+      mode.node !== undefined || listConfigPartsForFiles(inUse).some(({ notice }) => notice === "restart-k0s")
         ? [k0sUnitNameOf(proposal)]
         : [],
     consequences: [
-      ...tunnels.flatMap((change) => describeTunnelChange(change, proposal)),
       ...describeApplyEffects(running, proposal, diff),
-      ...(move === undefined ? [] : describeAddressMove(proposal, move)),
-      ...(growth === undefined ? [] : describeGrowth(proposal, growth)),
+      ...(mode.consequences ?? []),
       ...describeLockoutRisks(listLockoutParts(files, diff)),
       ...(caller === undefined ? [] : describeTunnelCutByApply({ running, proposal, caller, fields: diff.fields })),
     ],
@@ -212,23 +196,14 @@ function changedFiles(
       changes.push({ action: "remove", path, file, diff: formatMaskedDiff(path, file.content, undefined, key) });
     }
   }
-  for (const { file } of input.newSecrets ?? []) {
-    if (file !== undefined) changes.push({ action: "write", path: file.path, file, diff: "", isUnrecorded: true });
-  }
-  for (const tunnel of input.tunnels ?? []) {
-    const action = tunnel.action === "remove" ? "remove" : "write";
-    for (const file of tunnel.keyFiles) changes.push({ action, path: file.path, file, diff: "", isUnrecorded: true });
-  }
-  const unit = input.unit ?? input.move?.unit;
-  if (unit !== undefined) {
-    const { old: text, file } = unit;
-    const diff = formatMaskedDiff(file.path, text, file.content, key);
-    changes.push({ action: "write", path: file.path, file, diff, isUnrecorded: true });
-  }
-  for (const { file, shown } of input.growth?.edits ?? []) {
-    if (file.path === unit?.file.path) continue;
-    const diff = formatMaskedDiff(file.path, shown.old, shown.new, key);
-    changes.push({ action: "write", path: file.path, file, diff, isUnrecorded: true });
+  const edits: readonly FileEdit[] = [
+    ...(input.newSecrets ?? []).flatMap(({ file }) => (file === undefined ? [] : { file })),
+    ...(input.mode?.edits ?? []).filter(({ file }) => file.path !== input.unit?.file.path),
+    ...(input.unit === undefined ? [] : [input.unit]),
+  ];
+  for (const { file, shown, isRemoval = false } of edits) {
+    const diff = shown === undefined ? "" : formatMaskedDiff(file.path, shown.old, shown.new, key);
+    changes.push({ action: isRemoval ? "remove" : "write", path: file.path, file, diff, isUnrecorded: true });
   }
   return changes.toSorted((a, b) => (a.path < b.path ? -1 : 1));
 }
@@ -243,9 +218,9 @@ function keyOrSourceOf(file: RenderedFile, document: Document): unknown {
 }
 
 function isSameFile(a: RenderedFile, b: RenderedFile, input: ApplyPlanInput): boolean {
-  const { running, proposal, newSecrets = [], tunnels = [] } = input;
+  const { running, proposal, newSecrets = [], mode } = input;
   // Writing this file makes the apply, and its rollback, recreate the interface.
-  if (tunnels.some(({ name }) => name === overlayNameOfNetworkPath(a.path))) return false;
+  if (mode?.changes?.tunnels?.some(({ name }) => name === overlayNameOfNetworkPath(a.path)) === true) return false;
   if (newSecrets.some(({ usedIn }) => usedIn === a.path)) return false;
   if (findFieldForOverlayKeyFile(a) !== undefined)
     return isSameJson(keyOrSourceOf(a, running), keyOrSourceOf(b, proposal));

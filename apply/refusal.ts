@@ -13,7 +13,7 @@ import { listLockoutParts } from "./consequences.ts";
 
 interface RefusalContext extends DocumentChange, Pick<ApplyRequest, "isDryRun" | "confirmWithinMs" | "isCoordinated"> {
   /** The manifest stack that GitOps now owns. */
-  readonly handedOver?: string;
+  readonly handedOver: string | undefined;
   /** Returns the last fetched release index. Called only when a k0s version change is refused. */
   readonly index: () => CachedReleaseIndex | undefined;
 }

@@ -31,7 +31,7 @@ export function listApplySteps(
   const manifests = isFollower || manifestStackNamesOfFiles(written).length === 0 ? [] : [APPLY_STEPS.manifests];
   const end = [
     APPLY_STEPS.record,
-    ...(plan.move?.hasPeerAddress === true ? [APPLY_STEPS.etcd] : []),
+    ...(plan.mode.kind === "move" && plan.mode.node.hasPeerAddress ? [APPLY_STEPS.etcd] : []),
     ...(plan.updatesNode === true ? [APPLY_STEPS.labels] : []),
     ...charts,
     ...manifests,

@@ -2,15 +2,11 @@
 import type { Document } from "../../config/document.ts";
 import { canGrowTo, isSameHost } from "../../diff/growth.ts";
 import { formatApiServerUrl, replaceKubeconfigServer, urlHostWithoutBrackets } from "../../k0s/access/server.ts";
-import { kubeletNodeIps } from "../../k0s/addresses.ts";
 import { isNodeLocalLbMissing } from "../../k0s/balancer.ts";
 import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { parseKubeconfigCredentials } from "../../k0s/membership/parse.ts";
-import { parseK0sUnitCommand } from "../../k0s/parse.ts";
-import { k0sUnitFilePath, KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
-import { replaceUnitCommand, withKubeletNodeIps } from "../../k0s/unit.ts";
-import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
+import { KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -20,41 +16,34 @@ import { probeNetwork } from "../../provision/first-boot/probe-network.ts";
 import { findVrrpLink, selectVrrpInterface } from "../../provision/machine/addresses.ts";
 import type { NetworkState } from "../../provision/machine/facts.ts";
 import { readNetwork } from "../../provision/network/read.ts";
-import type { AppliedConfigBaseline } from "../../state/model.ts";
+import type { FileEdit } from "../file-edit.ts";
+import { PLAIN_MODE, type PreparedMode } from "../mode.ts";
+import type { ApplyDependencies, ParsedApply } from "../service/model.ts";
+import { pinKubeletAddress } from "../unit-edit.ts";
 import { explainEndpointUnusable } from "./complete.ts";
 import {
   checkOldEndpointIsKept,
   chooseControllerAddresses,
   type ClusterGrowth,
-  type FileEdit,
+  describeGrowth,
+  growthToFieldChanges,
   GROWTH_REFUSED_CODE,
   refuseGrowth,
 } from "./plan.ts";
 
-interface GrowthRequest {
-  readonly running: Document;
-  readonly proposal: Document;
-  /** Defaults to the proposal's `cluster.endpoint`, which a worker need not have. */
-  readonly endpoint?: string | undefined;
-  readonly isDryRun: boolean;
-  /** True if a change awaits confirmation. It may be an earlier growth, which gives this node the virtual IP. */
-  readonly isChangePending: boolean;
-}
-
 type PreparedGrowth = Promise<Result<ClusterGrowth | undefined, AppError>>;
 
 /**
- * Plans this node's part of a growth and checks it against the live node and cluster. Returns undefined if there is
- * nothing that a growth could change. The request is then an ordinary apply, which refuses immutable fields.
+ * Plans this node's part of a growth and checks it against the live node and cluster. If there is nothing that a growth
+ * could change, the apply is a plain one, which refuses immutable fields. A worker need not have `cluster.endpoint`.
  */
 export async function prepareGrowth(
-  host: Host,
-  baseline: AppliedConfigBaseline,
-  request: GrowthRequest,
-): PreparedGrowth {
+  dependencies: ApplyDependencies,
+  request: ParsedApply,
+  endpoint = request.proposal.cluster.endpoint,
+): Promise<Result<PreparedMode, AppError>> {
   const { running, proposal } = request;
   const written = proposal.cluster.endpoint;
-  const endpoint = request.endpoint ?? written;
   if (endpoint === undefined)
     return refuseGrowth("the cluster has no endpoint to grow to", "set cluster.endpoint in the document");
   if (written !== undefined && !isSameHost(written, endpoint)) {
@@ -63,16 +52,21 @@ export async function prepareGrowth(
       `set cluster.endpoint to ${endpoint} for this node too`,
     );
   }
-  if (running.role === "worker") return prepareWorker(host, baseline, request, endpoint);
-  return canGrowTo(running, proposal) ? prepareController(host, baseline, request, endpoint) : ok(undefined);
+  const growth = await (running.role === "worker" ? prepareWorker : prepareController)(dependencies, request, endpoint);
+  if (!growth.ok) return growth;
+  const node = growth.value;
+  if (node === undefined) return ok(PLAIN_MODE);
+  const changes = { growthChanges: growthToFieldChanges(node) };
+  const consequences = describeGrowth(proposal, node);
+  return ok({ kind: "grow", node, changes, edits: node.edits, consequences, answer: { grow: { endpoint } } });
 }
 
 async function prepareController(
-  host: Host,
-  { addresses: recorded }: AppliedConfigBaseline,
-  { running, proposal, isChangePending }: GrowthRequest,
+  { host, state }: ApplyDependencies,
+  { running, proposal, isDryRun, baseline: { addresses: recorded } }: ParsedApply,
   endpoint: string,
 ): PreparedGrowth {
+  if (!canGrowTo(running, proposal)) return ok(undefined);
   const members = await readEtcdMembers(host);
   if (!members.ok)
     return fail("etcd", "failed to check whether the cluster has other controllers", { cause: members.error });
@@ -86,19 +80,20 @@ async function prepareController(
   const network = await readNetwork(host);
   if (!network.ok) return network;
   const kept = checkOldEndpointIsKept(running, proposal, network.value);
-  // The real apply runs only after the pending change has ended, and then makes this check.
+  // A pending growth gives this node the virtual IP. The real apply runs after that has ended, and then makes this check.
+  const isChangePending = isDryRun && state.operations.running()?.phase === "awaiting-confirmation";
   const usable = kept.ok && !isChangePending ? await checkVirtualIp(host, proposal, network.value) : kept;
   if (!usable.ok) return usable;
   const etcdAddress = hostOfPeerUrl(own.url);
   const addresses = chooseControllerAddresses(proposal, { recorded, etcdAddress }, network.value);
-  const unit = addresses.nodeIp === recorded.nodeIp ? ok([]) : await pinKubeletAddress(host, running, addresses);
-  if (!unit.ok) return unit;
+  const unit = addresses.nodeIp === recorded.nodeIp ? undefined : await pinKubeletAddress(host, running, addresses);
+  if (unit?.ok === false) return unit;
   const kubelet = running.role === "controller" ? ok(undefined) : await switchKubeletServer(host, endpoint);
   if (!kubelet.ok) return kubelet;
   // A controller's kubelet keeps using its own machine. Only a former endpoint is replaced, because it may go away.
   const edits = isSameHost(kubelet.value?.server, running.cluster.endpoint) ? (kubelet.value?.edits ?? []) : [];
   const vrrpInterface = selectVrrpInterface(proposal, network.value);
-  return ok({ endpoint, addresses, vrrpInterface, edits: [...unit.value, ...edits] });
+  return ok({ endpoint, addresses, vrrpInterface, edits: [...(unit ? [unit.value] : []), ...edits] });
 }
 
 /** Runs the checks that the first controller of a new cluster runs for its virtual IP. */
@@ -122,25 +117,9 @@ async function checkVirtualIp(host: Host, document: Document, facts: NetworkStat
   });
 }
 
-async function pinKubeletAddress(
-  host: Host,
-  document: Document,
-  addresses: RecordedNodeIps,
-): Promise<Result<readonly FileEdit[], AppError>> {
-  const path = k0sUnitFilePath("k0scontroller");
-  const text = await host.files.readText(path);
-  if (!text.ok) return text;
-  const command = parseK0sUnitCommand(text.value);
-  if (!command.ok) return command;
-  const pinned = withKubeletNodeIps(command.value, kubeletNodeIps(document, addresses));
-  const content = replaceUnitCommand(text.value, pinned);
-  return ok([{ file: { path, mode: 0o644, content }, shown: { old: text.value, new: content } }]);
-}
-
 async function prepareWorker(
-  host: Host,
-  { addresses, hostname, k0sVersion }: AppliedConfigBaseline,
-  { running, proposal, isDryRun }: GrowthRequest,
+  { host }: ApplyDependencies,
+  { running, proposal, isDryRun, baseline: { addresses, hostname, k0sVersion } }: ParsedApply,
   endpoint: string,
 ): PreparedGrowth {
   const kubelet = await switchKubeletServer(host, endpoint);

@@ -38,7 +38,7 @@ function createNode(head = CONTROLLER, fields = "") {
     cluster,
     network,
     apply,
-    grow: (next = HA, more: Partial<ApplyRequest> = {}) => apply(next, { grow: {}, ...more }),
+    grow: (next = HA, more: Partial<ApplyRequest> = {}) => apply(next, { mode: { kind: "grow" }, ...more }),
     files: () => [...fake.paths("/etc"), KUBELET_KUBECONFIG_PATH].map((path) => [path, fake.text(path)]),
     restarts: () => fake.calls.filter((call) => call.startsWith("systemd.restart k0s")).length,
     baseline: () => service.state().baseline.get(),
@@ -177,18 +177,22 @@ describe("the only controller", () => {
 describe("a worker", () => {
   test.each([ENDPOINT, ""])("switches to the endpoint and starts its load balancer (%p)", async (next) => {
     const one = createWorker();
-    const outcome = await one.grow(next, { grow: { endpoint: VIP } });
+    const outcome = await one.grow(next, { mode: { kind: "grow", endpoint: VIP } });
     expect(outcome).toMatchObject(GROWN);
     expect(JSON.stringify(outcome)).not.toContain("client-key");
     expect(one.fake.text(KUBELET_KUBECONFIG_PATH)).toMatch(/https:\/\/192.0.2.100:6443[^]*client-key-data/);
     expect(one.fake.text(BALANCER_KUBECONFIG_PATH)).toBeDefined();
-    expect(await one.grow(next, { grow: { endpoint: VIP } })).toMatchObject({ answer: { status: "unchanged" } });
+    expect(await one.grow(next, { mode: { kind: "grow", endpoint: VIP } })).toMatchObject({
+      answer: { status: "unchanged" },
+    });
     expect(one.restarts()).toBe(1);
   });
 
   test("that already uses the endpoint restarts to get its load balancer", async () => {
     const one = createWorker();
-    expect(await one.grow("", { grow: { endpoint: OWN } })).toMatchObject({ answer: { restarted: ["k0sworker"] } });
+    expect(await one.grow("", { mode: { kind: "grow", endpoint: OWN } })).toMatchObject({
+      answer: { restarted: ["k0sworker"] },
+    });
     expect(one.fake.text(BALANCER_KUBECONFIG_PATH)).toBeDefined();
   });
 
@@ -200,7 +204,7 @@ describe("a worker", () => {
   });
 
   test("refuses an endpoint that its document contradicts", async () => {
-    const outcome = await createWorker().grow(ENDPOINT, { grow: { endpoint: "192.0.2.101" } });
+    const outcome = await createWorker().grow(ENDPOINT, { mode: { kind: "grow", endpoint: "192.0.2.101" } });
     expect(errorOf(outcome)).toContain("set cluster.endpoint to 192.0.2.101");
   });
 
@@ -217,7 +221,7 @@ test.each([
   ["controller", () => createNode(), HA],
   ["worker", createWorker, ""],
 ])("a %s that loses power at any point has either grown or not, and can grow again", async (_, create, next) => {
-  const grow = (one: TestNode) => one.grow(next, { grow: { endpoint: VIP } });
+  const grow = (one: TestNode) => one.grow(next, { mode: { kind: "grow", endpoint: VIP } });
   const stateOf = (one: TestNode) => [one.files(), one.baseline()?.addresses];
   const reference = create();
   const [before, oldId] = [stateOf(reference), reference.baseline()?.document.id];

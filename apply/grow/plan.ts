@@ -6,7 +6,7 @@ import type { FieldChange } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { RenderedFile } from "../../lib/core/rendered.ts";
+import type { FileEdit } from "../file-edit.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { deriveNodeAddresses, findOwnAddressOnLink, findVrrpLink } from "../../provision/machine/addresses.ts";
 import type { NetworkState } from "../../provision/machine/facts.ts";
@@ -24,12 +24,6 @@ export interface ClusterGrowth {
   readonly vrrpInterface?: string | undefined;
   /** The files that are edited in place, because they are not rendered from the document. */
   readonly edits: readonly FileEdit[];
-}
-
-export interface FileEdit {
-  readonly file: RenderedFile;
-  /** The text before and after, as far as the plan may show it. */
-  readonly shown: { readonly old: string; readonly new: string };
 }
 
 export const GROWTH_REFUSED_CODE = "cannot-grow";

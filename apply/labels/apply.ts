@@ -1,16 +1,16 @@
 /** The part of an apply that concerns labels and taints: the k0s unit's arguments and the Kubernetes Node. */
 import type { Document } from "../../config/document.ts";
-import { k0sInstallArgv, k0sUnitNameOf } from "../../k0s/argv.ts";
+import { k0sInstallArgv } from "../../k0s/argv.ts";
 import { desiredLabelsAndTaints, parseLabel, parseTaint } from "../../k0s/labels/model.ts";
 import { findNodeDifferences } from "../../k0s/labels/plan.ts";
-import { parseK0sUnitCommand } from "../../k0s/parse.ts";
-import { k0sUnitFilePath } from "../../k0s/paths.ts";
-import { replaceUnitCommand, unitCommandFromInstallArgv, withLabelsAndTaintsOf } from "../../k0s/unit.ts";
+import { unitCommandFromInstallArgv, withLabelsAndTaintsOf } from "../../k0s/unit.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameJson } from "../../lib/core/canonical-json.ts";
-import type { ApplyPlan, K0sUnitEdit } from "../plan.ts";
+import type { FileEdit } from "../file-edit.ts";
+import type { ApplyPlan } from "../plan.ts";
+import { editK0sUnit } from "../unit-edit.ts";
 import {
   extendLabelHistory,
   findOwnNode,
@@ -40,30 +40,18 @@ export function recordLabelChange(state: OwnNodeDependencies["state"], change: D
   if (changesLabelsOrTaints(change)) recordReplacedLabels(state, desiredLabelsAndTaints(change.running));
 }
 
-/**
- * Puts the new values into the k0s unit, so that a Node that registers again gets them. The edit builds on what a move
- * or a growth changes in the unit. Returns undefined if the values stay the same.
- */
+/** Puts changed values into the k0s unit, so that a Node that registers again gets them. */
 export async function planK0sUnitEdit(
   host: Host,
   change: DocumentChange,
-  { move, growth }: { readonly move: ApplyPlan["move"]; readonly growth: ApplyPlan["growth"] },
-): Promise<Result<K0sUnitEdit | undefined, AppError>> {
+  earlier: readonly FileEdit[] | undefined,
+): Promise<Result<FileEdit | undefined, AppError>> {
   const argv = k0sInstallArgv(change.proposal, {});
   if (argv === null || !changesLabelsOrTaints(change)) return ok(undefined);
-  const path = k0sUnitFilePath(k0sUnitNameOf(change.running));
-  const grown = growth?.edits.find(({ file }) => file.path === path);
-  const earlier = move?.unit ?? (grown && { old: grown.shown.old, file: grown.file });
-  const text = earlier === undefined ? await host.files.readText(path) : ok(earlier.file.content);
+  const wanted = unitCommandFromInstallArgv(argv);
+  const edit = await editK0sUnit(host, change.running, (command) => withLabelsAndTaintsOf(command, wanted), earlier);
   // Without a unit nothing registers, and the status already reports it as missing.
-  if (!text.ok) return text.error.code === "ENOENT" ? ok(undefined) : text;
-  const command = parseK0sUnitCommand(text.value);
-  if (!command.ok) return command;
-  const content = replaceUnitCommand(
-    text.value,
-    withLabelsAndTaintsOf(command.value, unitCommandFromInstallArgv(argv)),
-  );
-  return ok({ old: earlier?.old ?? text.value, file: { path, mode: 0o644, content } });
+  return !edit.ok && edit.error.code === "ENOENT" ? ok(undefined) : edit;
 }
 
 /** Adds the changes of the machine's Node. A Node that cannot be read is assumed to match the running document. */

@@ -1,12 +1,10 @@
 /** Checks the node, its link and its cluster before an address change modifies anything. */
 import type { Document } from "../../config/document.ts";
-import { kubeletNodeIps, overlayNodeAddress } from "../../k0s/addresses.ts";
+import { overlayNodeAddress } from "../../k0s/addresses.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import { readClusterNodes } from "../../k0s/nodes/drain.ts";
-import { parseK0sUnitCommand } from "../../k0s/parse.ts";
-import { k0sUnitFilePath } from "../../k0s/paths.ts";
 import { k0sServiceName } from "../../k0s/service/control.ts";
-import { replaceUnitCommand, withKubeletNodeIps } from "../../k0s/unit.ts";
+import { pinKubeletAddress } from "../unit-edit.ts";
 import { probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -15,32 +13,31 @@ import { isSameIpAddress } from "../../config/ip.ts";
 import type { NetworkState } from "../../provision/machine/facts.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { predictNetworkState } from "../../provision/network/predict.ts";
-import type { AppliedConfigBaseline } from "../../state/model.ts";
-import type { ApplyDependencies } from "../service/model.ts";
+import { type ApplyMode, PLAIN_MODE, type PreparedMode } from "../mode.ts";
+import type { ApplyDependencies, ParsedApply } from "../service/model.ts";
+import { describeAddressMove, summarizeAddressMove } from "./describe.ts";
 import { checkEtcdAllowsMove, isMemberStranded } from "./check-etcd.ts";
 import {
   ADDRESS_MOVE_REFUSED_CODE,
   controllerEndpointOf,
   hasLocalAddress,
   type AddressMove,
-  type AddressMoveInput,
+  addressMoveToFieldChange,
   planAddressMove,
 } from "./plan.ts";
 
-/**
- * Plans an address change and checks it against the live node and cluster. Returns undefined if the node already has
- * the target address.
- */
+/** Plans an address change and checks it against the live node and cluster, unless the node has that address already. */
 export async function prepareAddressMove(
-  { host, paths, state }: Pick<ApplyDependencies, "host" | "paths" | "state">,
-  { hostname, addresses: recorded, vrrpInterface }: AppliedConfigBaseline,
-  request: Pick<AddressMoveInput, "running" | "proposal" | "address"> & { readonly skipsQuorumCheck: boolean },
-): Promise<Result<AddressMove | undefined, AppError>> {
-  const { running, proposal, skipsQuorumCheck } = request;
+  { host, paths, state }: ApplyDependencies,
+  { running, proposal, isDryRun, baseline: { hostname, addresses: recorded, vrrpInterface } }: ParsedApply,
+  { address, skipQuorumCheck }: Extract<ApplyMode, { kind: "move" }>,
+): Promise<Result<PreparedMode, AppError>> {
+  const skipsQuorumCheck = isDryRun && skipQuorumCheck === true;
   const network = await readNetwork(host);
   if (!network.ok) return network;
-  const planned = planAddressMove({ ...request, recorded, vrrpInterface, network: network.value });
-  if (!planned.ok || planned.value === undefined) return planned;
+  const planned = planAddressMove({ running, proposal, address, recorded, vrrpInterface, network: network.value });
+  if (!planned.ok) return planned;
+  if (planned.value === undefined) return ok(PLAIN_MODE);
   const isStranded = planned.value.hasPeerAddress && !planned.value.isHeld && (await isMemberStranded(host, state));
   const move = isStranded ? { ...planned.value, isHeld: true } : planned.value;
   const others = move.hasPeerAddress
@@ -51,21 +48,14 @@ export async function prepareAddressMove(
     (await checkWorkersAllowMove(host, running, move, hostname)) ??
     (await checkAddressIsFree(host, proposal, move, network.value));
   if (refusal !== undefined) return refusal;
-  const path = k0sUnitFilePath(k0sUnitNameOf(running));
-  const text = await host.files.readText(path);
-  if (!text.ok) return text;
-  const command = parseK0sUnitCommand(text.value);
-  if (!command.ok) return command;
-  const content = replaceUnitCommand(
-    text.value,
-    withKubeletNodeIps(command.value, kubeletNodeIps(running, move.addresses)),
-  );
-  return ok({
-    ...move,
-    needsReboot: await mayRunPodsWithOldAddress(host, running, move),
-    otherControllers: others.value,
-    unit: { old: text.value, file: { path, mode: 0o644, content } },
-  });
+  const unit = await pinKubeletAddress(host, running, move.addresses);
+  if (!unit.ok) return unit;
+  const needsReboot = await mayRunPodsWithOldAddress(host, running, move);
+  const node = { ...move, needsReboot, otherControllers: others.value };
+  const changes = { addressChange: addressMoveToFieldChange(node) };
+  const answer = { move: summarizeAddressMove(node, hostname) };
+  const consequences = describeAddressMove(proposal, node);
+  return ok({ kind: "move", node, changes, edits: [unit.value], consequences, answer });
 }
 
 /** A node that booted without its address has started no pod. One that lost it later is still running k0s. */

@@ -61,20 +61,20 @@ describe.each([
 
 test("a plain apply refuses a new address and suggests cctl cluster move, which needs confirmation", async () => {
   const { move } = createMovableNode(SINGLE);
-  expect(errorOf(await move(linksYamlForAddress(NEW_NODE_ADDRESS), { move: undefined }))).toMatch(
+  expect(errorOf(await move(linksYamlForAddress(NEW_NODE_ADDRESS), { mode: undefined }))).toMatch(
     /known-address.*cctl cluster move/,
   );
-  expect(errorOf(await move(BOTH, { move: { address: NEW_NODE_ADDRESS }, confirmWithinMs: undefined }))).toContain(
-    "needs-conf",
-  );
+  expect(
+    errorOf(await move(BOTH, { mode: { kind: "move", address: NEW_NODE_ADDRESS }, confirmWithinMs: undefined })),
+  ).toContain("needs-conf");
 });
 
 test("moves between two existing addresses without a document change", async () => {
   const one = createMovableNode(SINGLE, BOTH);
-  await one.tell(await one.move(BOTH, { move: { address: NEW_NODE_ADDRESS } }));
+  await one.tell(await one.move(BOTH, { mode: { kind: "move", address: NEW_NODE_ADDRESS } }));
   expect(await one.move(BOTH)).toMatchObject({ answer: { status: "unchanged" } });
   expect(one.recorded()?.nodeIp).toBe(NEW_NODE_ADDRESS);
-  expect(await one.move(linksYamlForAddress(NEW_NODE_ADDRESS), { move: undefined })).toMatchObject({ kind: "answer" });
+  expect(await one.move(linksYamlForAddress(NEW_NODE_ADDRESS), { mode: undefined })).toMatchObject({ kind: "answer" });
 });
 
 test("records an address for a node whose address k0s chose, and a rollback removes it", async () => {
@@ -254,7 +254,7 @@ test.each<readonly [string, Refusal]>([
 ])("refuses and changes nothing: %s", async (expectedText, { head = SINGLE, links, address, prepare }) => {
   const one = createMovableNode(head);
   await prepare?.(one);
-  expect(errorOf(await one.move(links, { move: { address } }))).toContain(expectedText);
+  expect(errorOf(await one.move(links, { mode: { kind: "move", address } }))).toContain(expectedText);
   expect(one.fake.calls.filter((call) => /files\.(?:write|remove)|reload/.test(call))).toEqual([]);
 });
 
@@ -270,20 +270,20 @@ describe("node.addresses", () => {
   const textWith = (entry: string): string => `${SINGLE}\nnode: {name: n1, addresses: [${entry}]}\n${BOTH}`;
 
   test("can be added without a restart if it matches the node's address", async () => {
-    const plain = { text: textWith("192.0.2.0/24"), move: undefined, confirmWithinMs: undefined };
+    const plain = { text: textWith("192.0.2.0/24"), mode: undefined, confirmWithinMs: undefined };
     expect(await createMovableNode(SINGLE, BOTH).move("", plain)).toMatchObject({ answer: { restarted: [] } });
   });
 
   test("needs a move if it selects another address", async () => {
     const [one, text] = [createMovableNode(SINGLE, BOTH), textWith(NEW_NODE_ADDRESS)];
-    expect(errorOf(await one.move("", { text, move: undefined }))).toMatch(/known-address.*cctl cluster move/);
+    expect(errorOf(await one.move("", { text, mode: undefined }))).toMatch(/known-address.*cctl cluster move/);
     await one.tell(await one.move("", { text }));
     expect([one.recorded()?.apiAddress, one.node.address]).toEqual([NEW_NODE_ADDRESS, NEW_NODE_ADDRESS]);
   });
 
   test("refuses a move to an address that it excludes, or that the node lacks", async () => {
     const { move } = createMovableNode(SINGLE, BOTH);
-    const excluded = { text: textWith(OLD_NODE_ADDRESS), move: { address: NEW_NODE_ADDRESS } };
+    const excluded = { text: textWith(OLD_NODE_ADDRESS), mode: { kind: "move", address: NEW_NODE_ADDRESS } };
     expect(errorOf(await move("", excluded))).toContain(`node.addresses excludes ${NEW_NODE_ADDRESS}`);
     expect(errorOf(await move("", { text: textWith("10.7.0.0/24") }))).toContain("no address in 10.7.0.0/24");
   });

@@ -7,7 +7,6 @@ import { getVirtualIp, isDualStack, overlayNodeAddress } from "../../k0s/address
 import { valueAt } from "../../k0s/merge.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import {
   deriveNodeAddresses,
@@ -42,8 +41,6 @@ export interface AddressMove {
   readonly otherControllers?: readonly string[];
   /** True if pods may be running. They keep the node address that they read when they started. */
   readonly needsReboot?: boolean;
-  /** The k0s unit file before and after `--node-ip` changes. It is edited in place, not rendered from the document. */
-  readonly unit?: { readonly old: string; readonly file: RenderedFile };
 }
 
 export interface AddressMoveInput {

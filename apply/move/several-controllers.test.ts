@@ -51,10 +51,10 @@ describe("a running controller", () => {
   test("is refused while another controller is down, except in a dry run that skips the check", async () => {
     const one = createController();
     one.k0s.controlPlane.silent = ["n3"];
-    const move = { skipQuorumCheck: true };
+    const mode = { kind: "move", skipQuorumCheck: true };
     expect(errorOf(await one.move(undefined, { isDryRun: true }))).toContain("no heartbeat from n3");
-    expect(errorOf(await one.move(undefined, { move }))).toContain("no heartbeat from n3");
-    expect(await one.move(undefined, { move, isDryRun: true })).toMatchObject({ answer: { status: "planned" } });
+    expect(errorOf(await one.move(undefined, { mode }))).toContain("no heartbeat from n3");
+    expect(await one.move(undefined, { mode, isDryRun: true })).toMatchObject({ answer: { status: "planned" } });
     expect(one.naming(NEW_NODE_ADDRESS)).toEqual([]);
   });
 

@@ -1,4 +1,5 @@
 /** The request, dependencies and outcome of an apply. */
+import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { ErrorCode } from "../../lib/core/error-code.ts";
 import type { ApplyAnswer, ErrorBody } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
@@ -8,6 +9,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { type AppliedConfigBaseline, formatOperationBusyMessage } from "../../state/model.ts";
 import type { Operation, Requester } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
+import type { ApplyMode } from "../mode.ts";
 import type { ApplyPlan } from "../plan.ts";
 import type { CallerConnection } from "../tunnel/caller.ts";
 import type { PendingOperatorCa } from "../undo/model.ts";
@@ -53,12 +55,8 @@ export interface ApplyRequest {
    * node.
    */
   readonly secrets?: Readonly<Record<string, string>>;
-  /** Set if the apply also changes the node's address. See `ApplyBody.move`. */
-  readonly move?: { readonly address?: string | undefined; readonly skipQuorumCheck?: boolean | undefined };
-  /** Set if the apply also gives the cluster a shared endpoint. See `ApplyBody.grow`. */
-  readonly grow?: { readonly endpoint?: string | undefined };
-  /** True if the apply may add, remove or recreate tunnels. See `ApplyBody.tunnel`. */
-  readonly mayChangeTunnels?: boolean;
+  /** Defaults to a plain apply. */
+  readonly mode?: ApplyMode;
   readonly caller?: CallerConnection;
   /** How long an operator has to confirm the applied change before it rolls back. */
   readonly confirmWithinMs?: number;
@@ -86,13 +84,22 @@ export const applyRefusal = (
   body: { error, reason, ...extraFields },
 });
 
+export const refusalFromError = (status: ApplyRefusal["status"], error: AppError): ApplyRefusal =>
+  applyRefusal(status, error.code, `nothing was changed: ${formatError(error)}`);
+
 export const busyApplyRefusal = (running: Pick<Operation, "id" | "kind" | "phase">): ApplyRefusal =>
   applyRefusal(409, "busy", formatOperationBusyMessage(running), { operation: running.id });
 
-/** An apply request that passed all checks, together with its plan. */
-export interface PlannedApply extends ApplyRequest {
+/** An apply request with the document that the node runs and the one that is proposed. */
+export interface ParsedApply extends ApplyRequest {
   readonly baseline: AppliedConfigBaseline;
+  readonly running: Document;
   readonly proposal: Document;
+  readonly findings: readonly Finding[];
+}
+
+/** An apply request that passed all checks, together with its plan. */
+export interface PlannedApply extends ParsedApply {
   readonly plan: ApplyPlan;
   readonly answer: ApplyAnswer;
   /** The operator CA that the node trusts once the change is confirmed. */

@@ -3,10 +3,10 @@ import { parseCachedReleaseIndex } from "../../lib/bundle/index-model.ts";
 import type { ApplyAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
-import { formatError } from "../../lib/core/app-error.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { readControlPlaneMembers } from "../../k0s/cluster/query.ts";
-import type { ControlPlaneMembers } from "../../k0s/cluster/model.ts";
 import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
 import { checkConfigPartsAgainstMachine } from "../../provision/parts/change.ts";
 import { resolveOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
@@ -22,15 +22,14 @@ import { addKubernetesNodeToPlan, planK0sUnitEdit } from "../labels/apply.ts";
 import { checkLinkChanges } from "../links.ts";
 import { checkVolumesChange } from "../volumes.ts";
 import { prepareAddressMove } from "../move/check.ts";
-import { summarizeAddressMove } from "../move/describe.ts";
+import { PLAIN_MODE, type PreparedMode } from "../mode.ts";
 import { ADDRESS_MOVE_REFUSED_CODE } from "../move/plan.ts";
 import { planApplyFromNodeState, addHandEditsToPlan } from "../plan-live.ts";
 import { runApplyOperation, runNodeUpdateOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
 import { findApplyRefusal } from "../refusal.ts";
 import { checkTunnelChanges, TUNNEL_REFUSED_CODE } from "../tunnel/check.ts";
-import { planTunnelKey, summarizeTunnelChange } from "../tunnel/plan.ts";
-import { listTunnelChanges } from "../../diff/tunnels.ts";
+import { prepareTunnels } from "../tunnel/plan.ts";
 import { wireguardPrivateKeyFromBytes } from "../../wireguard/key.ts";
 import type { PendingOperatorCa } from "../undo/model.ts";
 import { runApplyUntilWaiting } from "../waiting.ts";
@@ -42,7 +41,9 @@ import {
   applyRefusal,
   type ApplyOutcome,
   type ApplyRequest,
+  type ParsedApply,
   type PlannedApply,
+  refusalFromError,
 } from "./model.ts";
 import { lintNewOverlayPeers } from "../overlay.ts";
 import { checkNewChartFilesPresent } from "../chart-files.ts";
@@ -52,7 +53,15 @@ export async function handleApplyRequest(
   dependencies: ApplyDependencies,
   request: ApplyRequest,
 ): Promise<ApplyOutcome> {
-  const { host, state } = dependencies;
+  const parsed = parseDocuments(dependencies, request);
+  if ("kind" in parsed) return parsed;
+  const planned = await planAndCheck(dependencies, parsed);
+  if ("kind" in planned) return planned;
+  if (planned.plan.diff.result === "unchanged") return applyUnchangedDocument(dependencies, planned);
+  return request.isDryRun ? finishDryRun(dependencies, planned) : startApply(dependencies, planned);
+}
+
+function parseDocuments({ host, state, parse }: ApplyDependencies, request: ApplyRequest): ParsedApply | ApplyRefusal {
   const baseline = state.baseline.get();
   if (baseline === undefined) {
     return applyRefusal(
@@ -62,7 +71,7 @@ export async function handleApplyRequest(
     );
   }
   // Expiry dates are ignored for the baseline: the node runs it even if a certificate has expired since.
-  const recorded = dependencies.parse(baseline.document.text, NOW_MS_FOR_APPLIED_DOCUMENT);
+  const recorded = parse(baseline.document.text, NOW_MS_FOR_APPLIED_DOCUMENT);
   const running = recorded.document;
   if (running === undefined) {
     const error =
@@ -70,155 +79,119 @@ export async function handleApplyRequest(
     return applyRefusal(503, "baseline-unreadable", error, { problems: recorded.findings });
   }
   const nowMs = host.clock.nowMs();
-  const { findings, document: proposal } = parseProposedDocument(dependencies.parse, request.text, { running, nowMs });
+  const { findings, document: proposal } = parseProposedDocument(parse, request.text, { running, nowMs });
   if (proposal === undefined) {
     return applyRefusal(400, "invalid-document", "the document is invalid, so nothing was changed; see problems", {
       problems: findings,
     });
   }
+  return { ...request, baseline, running, proposal, findings };
+}
+
+async function prepareMode(node: ApplyDependencies, request: ParsedApply): Promise<Result<PreparedMode, AppError>> {
+  const { mode } = request;
+  if (mode?.kind === "move") return prepareAddressMove(node, request, mode);
+  if (mode?.kind === "grow") return prepareGrowth(node, request, mode.endpoint);
+  const generateKey = () => wireguardPrivateKeyFromBytes(node.host.random.bytes(32));
+  return ok(mode?.kind === "tunnel" ? prepareTunnels(request, generateKey) : PLAIN_MODE);
+}
+
+/** Any other error of a mode means that its checks could not get their facts. */
+const MODE_CONFLICTS = new Set([ADDRESS_MOVE_REFUSED_CODE, "members-silent", GROWTH_REFUSED_CODE, TUNNEL_REFUSED_CODE]);
+const refuseMode = (error: AppError) => refusalFromError(MODE_CONFLICTS.has(error.code) ? 409 : 503, error);
+
+async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Promise<PlannedApply | ApplyRefusal> {
+  const { host, state } = node;
+  const { baseline, proposal } = request;
   const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
-  const secrets = await findSecretChanges(host, { ...request, running, proposal, baseline, fingerprintKey });
-  if (!secrets.ok) return applyRefusal(400, secrets.error.code, `nothing was changed: ${formatError(secrets.error)}`);
-  const skipsQuorumCheck = request.isDryRun && request.move?.skipQuorumCheck === true;
-  const moveResult =
-    request.move &&
-    (await prepareAddressMove(dependencies, baseline, { running, proposal, ...request.move, skipsQuorumCheck }));
-  if (moveResult?.ok === false) {
-    const { code } = moveResult.error;
-    return applyRefusal(
-      code === ADDRESS_MOVE_REFUSED_CODE || code === "members-silent" ? 409 : 503,
-      code,
-      `nothing was changed: ${formatError(moveResult.error)}`,
-    );
-  }
-  const move = moveResult?.value;
-  const isChangePending = request.isDryRun && state.operations.running()?.phase === "awaiting-confirmation";
-  const grown =
-    request.grow &&
-    (await prepareGrowth(host, baseline, { ...request, running, proposal, isChangePending, ...request.grow }));
-  if (grown?.ok === false) {
-    const { code } = grown.error;
-    const status = code === GROWTH_REFUSED_CODE ? 409 : 503;
-    return applyRefusal(status, code, `nothing was changed: ${formatError(grown.error)}`);
-  }
-  const growth = grown?.value;
-  const addresses = (move ?? growth ?? baseline).addresses;
-  const unit = await planK0sUnitEdit(host, { running, proposal }, { move, growth });
-  if (!unit.ok) return applyRefusal(503, unit.error.code, `nothing was changed: ${formatError(unit.error)}`);
-  const tunnels = (request.mayChangeTunnels === true ? listTunnelChanges(running, proposal) : []).map((change) =>
-    planTunnelKey(change, { running, proposal }, () => wireguardPrivateKeyFromBytes(host.random.bytes(32))),
-  );
-  const basePlan = await planApplyFromNodeState(dependencies, baseline, {
-    running,
-    proposal,
-    newSecrets: secrets.value.taken,
-    ...(move === undefined ? {} : { move }),
-    ...(growth === undefined ? {} : { growth }),
+  const secrets = await findSecretChanges(host, { ...request, fingerprintKey });
+  if (!secrets.ok) return refusalFromError(400, secrets.error);
+  const mode = await prepareMode(node, request);
+  if (!mode.ok) return refuseMode(mode.error);
+  const unit = await planK0sUnitEdit(host, request, mode.value.edits);
+  if (!unit.ok) return refusalFromError(503, unit.error);
+  const basePlan = await planApplyFromNodeState(node, baseline, {
+    ...request,
+    mode: mode.value,
     unit: unit.value,
-    tunnels,
-    caller: request.caller,
-    acknowledgesPatch: request.acknowledgesPatch,
+    newSecrets: secrets.value.taken,
     isConfirmed: request.confirmWithinMs !== undefined,
   });
-  const handedOver = state.handover.done()?.stack;
-  const index = () => parseCachedReleaseIndex(state.meta.get("index"));
-  const planRefusal = findApplyRefusal(basePlan, {
-    ...request,
-    running,
-    proposal,
-    index,
-    ...(handedOver === undefined ? {} : { handedOver }),
-  });
-  if (planRefusal !== undefined) return planRefusal;
-  if (request.move !== undefined && move === undefined && basePlan.diff.result !== "unchanged") {
-    const error = `this document does not change the node's address ${baseline.addresses.nodeIp}: apply it with \`cctl apply\`, or choose another of the node's addresses with --address; nothing was changed`;
-    return applyRefusal(409, ADDRESS_MOVE_REFUSED_CODE, error);
-  }
-  const linksRefusal = await checkLinkChanges(host, running, proposal, { ...baseline, addresses });
-  if (linksRefusal !== undefined) return linksRefusal;
-  const volumesRefusal = await checkVolumesChange(host, running, proposal);
-  if (volumesRefusal !== undefined) return volumesRefusal;
-  const problems = await lintNewOverlayPeers(host, running, proposal, request.isDryRun);
-  if (problems.length > 0) {
-    return applyRefusal(
-      400,
-      "invalid-document",
-      "these WireGuard peers would make the node unreachable, so nothing was changed; see problems",
-      { problems },
-    );
-  }
-  const tunnelCheck = await checkTunnelChanges(host, tunnels, { running, proposal, recorded: addresses });
-  if (!tunnelCheck.ok) {
-    const { code } = tunnelCheck.error;
-    const status = code === TUNNEL_REFUSED_CODE ? 409 : 503;
-    return applyRefusal(status, code, `nothing was changed: ${formatError(tunnelCheck.error)}`);
-  }
-  const peersProblem = checkUnicastPeersChange(running, proposal, addresses);
-  if (peersProblem !== undefined) return applyRefusal(409, "ha-peers", `${peersProblem}; nothing was changed`);
-  const isCoordinated = request.isCoordinated === true;
-  const coordination = await checkControllerCoordination(dependencies, {
-    ...request,
-    proposal,
-    baseline,
-    plan: basePlan,
-  });
-  if (coordination.kind === "refused") return coordination;
-  const { controlPlane } = coordination;
-  const filesPlan = await addHandEditsToPlan(dependencies, basePlan, { baseline, text: request.text });
-  const plan = await addKubernetesNodeToPlan(dependencies, filesPlan, {
-    running,
-    proposal,
-    hostname: baseline.hostname,
-  });
+  const refusal = checkPlan(node, request, basePlan) ?? (await checkLiveNode(node, request, mode.value));
+  if (refusal !== undefined) return refusal;
+  const coordination = await checkControllerCoordination(node, { ...request, plan: basePlan });
+  if ("kind" in coordination) return coordination;
+  const filesPlan = await addHandEditsToPlan(node, basePlan, request);
+  const plan = await addKubernetesNodeToPlan(node, filesPlan, { ...request, hostname: baseline.hostname });
+  const warnings = [...secrets.value.warnings, ...lintOutdatedK0sVersion(proposal, baseline.k0sVersion)];
   const { unicastSourceIp } = baseline.addresses;
   const answer = {
-    ...buildApplyResponse(plan, proposal, [
-      ...findings,
-      ...secrets.value.warnings,
-      ...lintOutdatedK0sVersion(proposal, baseline.k0sVersion),
-    ]),
-    ...(controlPlane === undefined ? {} : { controlPlane }),
-    ...(move === undefined ? {} : { move: summarizeAddressMove(move, baseline.hostname) }),
-    ...(growth === undefined ? {} : { grow: { endpoint: growth.endpoint } }),
-    ...(tunnels.length === 0 ? {} : { tunnels: tunnels.map((one) => summarizeTunnelChange(one, request.isDryRun)) }),
+    ...buildApplyResponse(plan, proposal, [...request.findings, ...warnings]),
+    ...coordination,
+    ...mode.value.answer,
     ...(request.isRollingStep === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
-  if (request.isDryRun && plan.diff.result !== "unchanged") {
-    const partsCheck = await checkConfigPartsAgainstMachine(
-      host,
-      plan.files.flatMap(({ action, file }) => (action === "write" ? [file] : [])),
-    );
-    if (!partsCheck.ok)
-      return applyRefusal(400, partsCheck.error.code, `nothing was changed: ${formatError(partsCheck.error)}`);
-    return { kind: "answer", answer: { ...answer, status: "planned" } };
+  return { ...request, plan, answer };
+}
+
+function checkPlan({ state }: ApplyDependencies, request: ParsedApply, plan: ApplyPlan): ApplyRefusal | undefined {
+  const index = () => parseCachedReleaseIndex(state.meta.get("index"));
+  const refusal = findApplyRefusal(plan, { ...request, index, handedOver: state.handover.done()?.stack });
+  const movesNothing = request.mode?.kind === "move" && plan.mode.kind !== "move" && plan.diff.result !== "unchanged";
+  if (refusal !== undefined || !movesNothing) return refusal;
+  const error = `this document does not change the node's address ${request.baseline.addresses.nodeIp}: apply it with \`cctl apply\`, or choose another of the node's addresses with --address; nothing was changed`;
+  return applyRefusal(409, ADDRESS_MOVE_REFUSED_CODE, error);
+}
+
+async function checkLiveNode({ host }: ApplyDependencies, request: ParsedApply, mode: PreparedMode) {
+  const { baseline, running, proposal } = request;
+  const { addresses } = mode.node ?? baseline;
+  const refusal =
+    (await checkLinkChanges(host, running, proposal, { ...baseline, addresses })) ??
+    (await checkVolumesChange(host, running, proposal));
+  if (refusal !== undefined) return refusal;
+  const problems = await lintNewOverlayPeers(host, running, proposal, request.isDryRun);
+  if (problems.length > 0) {
+    const error = "these WireGuard peers would make the node unreachable, so nothing was changed; see problems";
+    return applyRefusal(400, "invalid-document", error, { problems });
   }
-  if (plan.diff.result === "unchanged") {
-    if (plan.updatesNode === true && !isCoordinated && request.move === undefined) {
-      if (request.isDryRun) return { kind: "answer", answer: { ...answer, status: "planned" } };
-      // A rolling change expects either a change that awaits confirmation or an unchanged document.
-      const status = request.isRollingStep === true ? "unchanged" : "reconciled";
-      return runNodeUpdateOperation(dependencies, {
-        ...request,
-        baseline,
-        proposal,
-        plan,
-        answer: { ...answer, status },
-      });
-    }
-    // While an apply awaits confirmation, the baseline is not what the node runs.
-    const open = request.isDryRun ? undefined : state.operations.running();
-    if (open?.phase === "awaiting-confirmation") return busyApplyRefusal(open);
-    return { kind: "answer", answer: { ...answer, status: "unchanged" } };
+  const tunnels = await checkTunnelChanges(host, mode.changes?.tunnels ?? [], request);
+  if (!tunnels.ok) return refuseMode(tunnels.error);
+  const peersProblem = checkUnicastPeersChange(running, proposal, addresses);
+  return peersProblem === undefined ? undefined : applyRefusal(409, "ha-peers", `${peersProblem}; nothing was changed`);
+}
+
+async function applyUnchangedDocument(dependencies: ApplyDependencies, planned: PlannedApply): Promise<ApplyOutcome> {
+  const { plan, answer, isDryRun } = planned;
+  if (plan.updatesNode === true && planned.isCoordinated !== true && planned.mode?.kind !== "move") {
+    if (isDryRun) return { kind: "answer", answer: { ...answer, status: "planned" } };
+    // A rolling change expects either a change that awaits confirmation or an unchanged document.
+    const status = planned.isRollingStep === true ? "unchanged" : "reconciled";
+    return runNodeUpdateOperation(dependencies, { ...planned, answer: { ...answer, status } });
   }
+  // While an apply awaits confirmation, the baseline is not what the node runs.
+  const open = isDryRun ? undefined : dependencies.state.operations.running();
+  if (open?.phase === "awaiting-confirmation") return busyApplyRefusal(open);
+  return { kind: "answer", answer: { ...answer, status: "unchanged" } };
+}
+
+async function finishDryRun({ host }: ApplyDependencies, { plan, answer }: PlannedApply): Promise<ApplyOutcome> {
+  const written = plan.files.flatMap(({ action, file }) => (action === "write" ? [file] : []));
+  const parts = await checkConfigPartsAgainstMachine(host, written);
+  return parts.ok ? { kind: "answer", answer: { ...answer, status: "planned" } } : refusalFromError(400, parts.error);
+}
+
+async function startApply(dependencies: ApplyDependencies, request: PlannedApply): Promise<ApplyOutcome> {
+  const { host, state } = dependencies;
+  const { running, proposal, plan, answer, isCoordinated = false } = request;
   const charts = await checkNewChartFilesPresent(host, running, proposal);
-  if (!charts.ok) return applyRefusal(409, charts.error.code, `nothing was changed: ${formatError(charts.error)}`);
+  if (!charts.ok) return refusalFromError(409, charts.error);
   const newCa = await readNewCa(dependencies, proposal, plan);
   if ("kind" in newCa) return newCa;
-  const planned: PlannedApply = { ...request, baseline, proposal, plan, answer, ...newCa };
+  const planned = { ...request, ...newCa };
   if (request.confirmWithinMs !== undefined) {
-    const waiting = { ...answer, status: "awaiting-confirmation" } as const;
     return runApplyUntilWaiting(state, {
-      answer: waiting,
+      answer: { ...answer, status: "awaiting-confirmation" },
       run: (hold) => runApplyOperation(dependencies, planned, hold),
     });
   }
@@ -247,10 +220,10 @@ async function readNewCa(
 ): Promise<{ readonly newCa?: PendingOperatorCa } | ApplyRefusal> {
   if (!diff.fields.some(({ path }) => path.startsWith("api.operatorCA"))) return {};
   const pem = await resolveOperatorCa(host, proposal);
-  if (!pem.ok) return applyRefusal(503, pem.error.code, `nothing was changed: ${formatError(pem.error)}`);
+  if (!pem.ok) return refusalFromError(503, pem.error);
   if (pem.value === undefined) return {};
   const checked = validateNewOperatorCa(pem.value, host.clock.nowMs());
-  if (!checked.ok) return applyRefusal(400, checked.error.code, `nothing was changed: ${formatError(checked.error)}`);
+  if (!checked.ok) return refusalFromError(400, checked.error);
   const claim = state.claim.get();
   if (claim === undefined) {
     const error =
@@ -261,8 +234,6 @@ async function readNewCa(
   return fingerprint === claim.fingerprint ? {} : { newCa: { operatorCA, fingerprint } };
 }
 
-type CoordinationCheck = { readonly kind: "several"; readonly controlPlane?: ControlPlaneMembers } | ApplyRefusal;
-
 /**
  * Refuses a change that must be made on all controllers when it was sent to only one. The k0s leader applies its own
  * charts and stacks and prunes the rest, so a change on one controller is lost at the next election. If the controllers
@@ -271,17 +242,17 @@ type CoordinationCheck = { readonly kind: "several"; readonly controlPlane?: Con
 async function checkControllerCoordination(
   { host, state }: Pick<ApplyDependencies, "host" | "state">,
   { proposal, baseline, plan, isCoordinated = false, isRollingStep = false, rotate = {} }: Omit<PlannedApply, "answer">,
-): Promise<CoordinationCheck> {
+): Promise<Pick<ApplyAnswer, "controlPlane"> | ApplyRefusal> {
   const isUncoordinatedContentChange =
     !isCoordinated && changesClusterContent(plan.diff.fields, state.handover.done()?.stack);
   const isVrrpPasswordChange =
     !("ha.authPass" in rotate) && plan.newSecrets?.some(({ field }) => field.startsWith("ha.")) === true;
   const isMultiNode = isCoordinated || isRollingStep;
   if (!canHaveMultipleControllers(proposal) || !(isMultiNode || isUncoordinatedContentChange || isVrrpPasswordChange))
-    return { kind: "several" };
+    return {};
   const found = await readControlPlaneMembers(host, hostnameAndEtcdAddressOf(baseline));
   if (!(isUncoordinatedContentChange || isVrrpPasswordChange) || (found.ok && found.value.members.length < 2)) {
-    return { kind: "several", ...(found.ok && isMultiNode ? { controlPlane: found.value } : {}) };
+    return found.ok && isMultiNode ? { controlPlane: found.value } : {};
   }
   const situation = found.ok
     ? `this node is one of several controllers (${found.value.members.join(", ")})`

@@ -6,36 +6,33 @@ import { findWireguardInterface, listRoutedRanges } from "../../diff/tunnels.ts"
 import { urlHostWithoutBrackets } from "../../k0s/access/server.ts";
 import { parseKubeconfigCredentials } from "../../k0s/membership/parse.ts";
 import { KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
-import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isPhysicalNic, listGlobalAddresses, listUplinks, type NetworkState } from "../../provision/machine/facts.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { overlayNetdevPath } from "../../wireguard/render.ts";
+import type { ParsedApply } from "../service/model.ts";
 import { parseClusterPeerAddresses } from "./parse.ts";
 
 export const TUNNEL_REFUSED_CODE = "tunnel-conflict";
-
-interface TunnelCheckInput {
-  readonly running: Document;
-  readonly proposal: Document;
-  readonly recorded: RecordedNodeIps;
-}
 
 const refuse = (message: string, hint: string): Result<never, AppError> => fail(TUNNEL_REFUSED_CODE, message, { hint });
 
 export async function checkTunnelChanges(
   host: Host,
   changes: readonly TunnelChange[],
-  input: TunnelCheckInput,
+  input: ParsedApply,
 ): Promise<Result<void, AppError>> {
   if (changes.length === 0) return ok(undefined);
   const network = await readNetwork(host);
   if (!network.ok) return network;
   const peers = await readClusterPeerAddresses(host);
   if (!peers.ok) return peers;
-  const inUse = [...Object.values(input.recorded).flatMap((address?: string) => address ?? []), ...peers.value];
+  const inUse = [
+    ...Object.values(input.baseline.addresses).flatMap((address?: string) => address ?? []),
+    ...peers.value,
+  ];
   const findRouted = (spec: WireguardSpec | undefined): string | undefined =>
     spec && inUse.find((address) => isInAnyRange(listRoutedRanges(spec), address));
   for (const { name } of changes) {
@@ -93,11 +90,8 @@ function findOverlappedNetwork(spec: WireguardSpec, document: Document, network:
  * Without a recorded address, a controller's k0s takes the IPv4 address of the first interface at each start. Physical
  * interfaces come before a tunnel (corium-nics.service), but networkd may create a VLAN, bond or bridge after it.
  */
-function checkK0sKeepsAddress(
-  { proposal, recorded }: TunnelCheckInput,
-  { links }: NetworkState,
-): Result<void, AppError> {
-  if (proposal.role === "worker" || recorded.apiAddress !== undefined) return ok(undefined);
+function checkK0sKeepsAddress({ proposal, baseline }: ParsedApply, { links }: NetworkState): Result<void, AppError> {
+  if (proposal.role === "worker" || baseline.addresses.apiAddress !== undefined) return ok(undefined);
   if (links.some((link) => isPhysicalNic(link) && listGlobalAddresses(link, 4).length > 0)) return ok(undefined);
   return refuse(
     "k0s chooses this node's address at each start, and could choose the tunnel's",

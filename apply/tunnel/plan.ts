@@ -2,43 +2,33 @@
 import type { TunnelChange } from "../../api/config.ts";
 import type { Document, WireguardSpec } from "../../config/document.ts";
 import { ipRangesOverlap, isInAnyRange } from "../../config/ip.ts";
-import { findWireguardInterface } from "../../diff/tunnels.ts";
-import type { RenderedFile } from "../../lib/core/rendered.ts";
+import { findWireguardInterface, listTunnelChanges } from "../../diff/tunnels.ts";
+import type { FileEdit } from "../file-edit.ts";
+import { PLAIN_MODE, type PreparedMode } from "../mode.ts";
+import type { ParsedApply } from "../service/model.ts";
 import { deriveWireguardPublicKey } from "../../wireguard/key.ts";
 import { generatedWgKeyMarkerPath, overlayPrivateKeyPath, renderOverlayKeyFile } from "../../wireguard/render.ts";
 
-export interface PlannedTunnelChange extends TunnelChange {
-  /** The generated key and its marker. They are not rendered from the document, but roll back with its files. */
-  readonly keyFiles: readonly RenderedFile[];
+/** Plans the tunnel changes, with each generated key and its marker file. */
+export function prepareTunnels({ running, proposal, isDryRun }: ParsedApply, generateKey: () => string): PreparedMode {
+  const edits: FileEdit[] = [];
+  const tunnels = listTunnelChanges(running, proposal).map(({ name, action }): TunnelChange => {
+    const isRemoval = action === "remove";
+    const spec = findWireguardInterface(isRemoval ? running : proposal, name);
+    if (action === "change" || spec?.generateKey !== true) return { name, action };
+    const key = isRemoval ? "" : `${generateKey()}\n`;
+    edits.push({ file: renderOverlayKeyFile(overlayPrivateKeyPath(name), key), isRemoval });
+    edits.push({ file: renderOverlayKeyFile(generatedWgKeyMarkerPath(name), ""), isRemoval });
+    // A dry run reports no key, because the real apply generates another one.
+    const publicKey = isDryRun ? undefined : deriveWireguardPublicKey(key);
+    return { name, action, ...(publicKey !== undefined && { publicKey }) };
+  });
+  if (tunnels.length === 0) return PLAIN_MODE;
+  const consequences = tunnels.flatMap((change) => describeTunnelChange(change, proposal));
+  return { kind: "tunnel", changes: { tunnels }, edits, consequences, answer: { tunnels } };
 }
 
-export function planTunnelKey(
-  change: TunnelChange,
-  { running, proposal }: { readonly running: Document; readonly proposal: Document },
-  generateKey: () => string,
-): PlannedTunnelChange {
-  const { name, action } = change;
-  const spec = findWireguardInterface(action === "remove" ? running : proposal, name);
-  if (action === "change" || spec?.generateKey !== true) return { ...change, keyFiles: [] };
-  const content = action === "add" ? `${generateKey()}\n` : "";
-  const publicKey = deriveWireguardPublicKey(content);
-  return {
-    ...change,
-    ...(publicKey === undefined ? {} : { publicKey }),
-    keyFiles: [
-      renderOverlayKeyFile(overlayPrivateKeyPath(name), content),
-      renderOverlayKeyFile(generatedWgKeyMarkerPath(name), ""),
-    ],
-  };
-}
-
-/** A dry run reports no key, because the real apply generates another one. */
-export const summarizeTunnelChange = (
-  { name, action, publicKey }: PlannedTunnelChange,
-  isDryRun: boolean,
-): TunnelChange => ({ name, action, ...(isDryRun || publicKey === undefined ? {} : { publicKey }) });
-
-export function describeTunnelChange({ name, action }: TunnelChange, proposal: Document): readonly string[] {
+function describeTunnelChange({ name, action }: TunnelChange, proposal: Document): readonly string[] {
   const spec = findWireguardInterface(proposal, name);
   if (spec === undefined) return [`tunnel ${name} is removed with its key; a rollback restores both`];
   const key = spec.generateKey ? " with a key that the node generates; a rollback discards that key" : "";

@@ -35,7 +35,7 @@ function nodeWith(fields: object) {
       requester: { kind: "local" },
       acknowledgesPatch: false,
       isDryRun: false,
-      mayChangeTunnels: true,
+      mode: { kind: "tunnel" },
       confirmWithinMs: 60_000,
       ...more,
     });
@@ -56,7 +56,7 @@ test("a plain apply refuses a change of tunnels, and names the flag", async () =
     [withTunnel(), withTunnel({ mtu: 1280 })],
   ] as const) {
     const { post } = nodeWith(before);
-    expect(await post(after, { mayChangeTunnels: false })).toMatchObject({
+    expect(await post(after, { mode: { kind: "plain" } })).toMatchObject({
       body: { reason: "immutable", refused: { fields: [{ hint: expect.stringContaining("--tunnel") }] } },
     });
     expect(await post(after, { confirmWithinMs: undefined })).toMatchObject({ body: { reason: "needs-confirmation" } });

@@ -34,7 +34,7 @@ const PRIVATE_MODE = 0o600;
 interface SnapshotInput {
   readonly stateDir: string;
   readonly operation: string;
-  readonly plan: Pick<ApplyPlan, "files" | "move">;
+  readonly plan: Pick<ApplyPlan, "files"> & Partial<Pick<ApplyPlan, "mode">>;
   readonly restarts: readonly K0sUnitName[];
   readonly documentSha256: string;
   readonly sourceSha256?: string;
@@ -92,8 +92,7 @@ export async function takeUndoSnapshot(host: Host, input: SnapshotInput): Promis
     newFolders: [...newFolders],
     newStacks: listNewStacksWithObjects([...newFolders], plan.files),
     restarts: input.restarts,
-    ...(plan.move?.isHeld === true ? { wasHeld: true } : {}),
-    ...(plan.move === undefined ? {} : { isMove: true }),
+    ...(plan.mode?.kind === "move" && { ...(plan.mode.node.isHeld && { wasHeld: true }), isMove: true }),
     timers: {
       gone: listTimerUnits(files.filter(({ after }) => after === undefined)),
       wanted: listTimerUnits(writtenFiles),

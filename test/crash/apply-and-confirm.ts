@@ -10,7 +10,7 @@ import type { ApplyTestNode } from "../support/apply-test-node.ts";
  */
 export async function applyAndConfirm(
   service: ApplyTestNode,
-  change: Pick<ApplyRequest, "text" | "move" | "isRollingStep" | "rotate" | "mayChangeTunnels">,
+  change: Pick<ApplyRequest, "text" | "mode" | "isRollingStep" | "rotate">,
 ): Promise<boolean> {
   const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => undefined) };
   const request = {

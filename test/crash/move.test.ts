@@ -40,7 +40,7 @@ test.each([
       const { fake } = service;
       const { etcd, network } = prepareAddressChange(fake, k0s, service.state(), OLD_NODE_ADDRESS);
       fake.dieAt(callNumber, fate);
-      isCompleted = await applyAndConfirm(service, { text: textAt(NEW_NODE_ADDRESS), move: {} });
+      isCompleted = await applyAndConfirm(service, { text: textAt(NEW_NODE_ADDRESS), mode: { kind: "move" } });
       fake.boot();
       expect(await recoverInterruptedApplies(service.reopen("the-next-boot"))).toMatchObject({ ok: true });
       network.boot();

@@ -19,7 +19,7 @@ test.each<[string, object, object]>([
       const node = createTunnelTestNode(before);
       const { fake, network } = node;
       fake.dieAt(call, "after");
-      hasCompleted = await applyAndConfirm(node, { text: formatSiteDocument(after), mayChangeTunnels: true });
+      hasCompleted = await applyAndConfirm(node, { text: formatSiteDocument(after), mode: { kind: "tunnel" } });
       fake.boot();
       network.boot();
       await fake.systemd.start("systemd-networkd.service");

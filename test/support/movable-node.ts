@@ -31,7 +31,7 @@ export function createMovableNode(
     confirmWithinMs: 60_000,
   } as const;
   const move = (next = linksYamlForAddress(NEW_NODE_ADDRESS), more: object = {}) =>
-    handleApplyRequest(dependencies, { ...request, text: textWith(next), move: {}, ...more });
+    handleApplyRequest(dependencies, { ...request, text: textWith(next), mode: { kind: "move" }, ...more });
   const tell = (outcome: ApplyOutcome, word: "confirm" | "take-back" = "confirm") => {
     expect(outcome).toMatchObject({ answer: { status: "awaiting-confirmation" } });
     const id = outcome.kind === "answer" ? (outcome.answer.operation ?? "") : "";

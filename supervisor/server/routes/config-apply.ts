@@ -1,6 +1,7 @@
 /** Handles POST /v1/config, which applies a document before or after bootstrap. */
 import { z } from "zod";
 import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../../api/confirmation.ts";
+import type { ApplyMode } from "../../../apply/mode.ts";
 import { parseIp } from "../../../config/ip.ts";
 import { hostnameOrIpSchema } from "../../../config/schema/fields.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
@@ -175,9 +176,7 @@ export async function handleApplyConfig(
     ...(body.coordinated === true ? { isCoordinated: true } : {}),
     ...(body.inTurn === true ? { isRollingStep: true } : {}),
     ...(body.rotate === undefined ? {} : { rotate: body.rotate }),
-    ...(body.move === undefined ? {} : { move: body.move }),
-    ...(body.grow === undefined ? {} : { grow: body.grow }),
-    ...(body.tunnel === true ? { mayChangeTunnels: true } : {}),
+    mode: modeOf(body),
     ...(confirmWithinMs === undefined ? {} : { confirmWithinMs }),
     caller: { address: context.requestContext.address, calledAt: context.requestContext.calledAt },
     requester,
@@ -196,6 +195,9 @@ export async function handleApplyConfig(
   const response = { ...outcome.answer, ...missing, ...(etag === undefined ? {} : { etag }) };
   return jsonResponse(200, response, etag === undefined ? {} : { etag });
 }
+
+const modeOf = ({ move, grow, tunnel }: ApplyConfigRequest): ApplyMode =>
+  (move && { kind: "move", ...move }) ?? (grow && { kind: "grow", ...grow }) ?? { kind: tunnel ? "tunnel" : "plain" };
 
 const isOnlySecrets = ({ secrets = {}, ...others }: ApplyConfigRequest): boolean =>
   Object.keys(secrets).length > 0 && Object.keys(others).length === 0;
