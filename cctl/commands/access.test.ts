@@ -255,3 +255,26 @@ test("an invalid token role is a usage error", async () => {
   expect((await cctl("join-token n1 --role admin")).status).toBe(2);
   expect(sentRequests()).toEqual([]);
 });
+
+describe("status --document", () => {
+  test("prints the running document without its secrets", async () => {
+    const { cctl } = await enrollController(`x-login: &login hunter22 # was hunter21
+corium:
+  role: single
+  registries: [{host: a.example, user: ann, password: *login}]
+  backup: {enabled: false, s3: {secretAccessKey: hunter23}}
+  addons: [{name: web, chart: 'oci://example.net/web', version: 1.0.0, values: {pin: hunter24}}]
+`);
+    const [text, json] = [await cctl("status n1 --document"), await cctl("status n1 --document -o json")];
+    expect(text.out).toContain("password: <secret:registries[a.example].password>\n");
+    expect(JSON.parse(json.out)).toMatchObject({ role: "single", addons: [{ name: "web" }] });
+    expect(text.all + json.all).not.toContain("hunter");
+    for (const more of ["n2", "--hardware", "--watch"])
+      expect((await cctl(`status n1 --document ${more}`)).status).toBe(2);
+  });
+
+  test("refuses a document with a field of a newer release, which may be a secret", async () => {
+    const { cctl } = await enrollController("role: single\nvault: {login: hunter22}\n");
+    expect(await cctl("status n1 --document")).toMatchObject({ status: 1, all: expect.not.stringContaining("hunter") });
+  });
+});

@@ -21,6 +21,7 @@ import { warnIfRecoveryKeyNotStored } from "./encryption/check-stored-key.ts";
 import { showHardwareReport } from "./hardware.ts";
 
 const watchIntervalMs = 2_000;
+const ONE_NODE_VIEWS = ["hardware", "document"] as const;
 
 export const statusCommand: CctlCommand = {
   words: ["status"],
@@ -32,15 +33,31 @@ export const statusCommand: CctlCommand = {
     { name: "check", help: "Exit 5 unless all nodes are in service, healthy, in-sync and consistent" },
     { name: "watch", short: "w", help: "Refresh every 2 seconds" },
     { name: "hardware", help: "Show one node's hardware, and missing drivers and firmware" },
+    { name: "document", help: "Print one node's running document, with its secrets hidden" },
   ],
   async run(given, args) {
-    if (args.flags.has("hardware")) return showHardwareReport(given, args);
+    const view = ONE_NODE_VIEWS.find((name) => args.flags.has(name));
+    if (view !== undefined) return showOneNodeView(given, args, view);
     const selected = await selectNodes(given, args, { followsFileAddresses: true });
     if (!selected.ok) return selected;
     const context = { ...given, store: withUnsavedPins(given.store, selected.value.pins ?? []) };
     return args.flags.has("watch") ? watch(context, selected.value) : showOnce(context, selected.value, args);
   },
 };
+
+async function showOneNodeView(
+  context: CctlContext,
+  args: ParsedArguments,
+  view: (typeof ONE_NODE_VIEWS)[number],
+): Promise<Result<number, AppError>> {
+  const hint = `run \`cctl status NODE --${view}\``;
+  const conflict = ["file", "check", "watch", ...ONE_NODE_VIEWS].find((name) => name !== view && args.flags.has(name));
+  if (conflict !== undefined) return fail("usage", `--${view} cannot be combined with --${conflict}`, { hint });
+  if (args.positionals.length !== 1) return fail("usage", `--${view} needs exactly one node`, { hint });
+  if (view === "hardware") return showHardwareReport(context, args);
+  // The document parser is imported on demand, because loading it takes longer than a plain status.
+  return (await import("./running-document.ts")).showRunningDocument(context, args);
+}
 
 /** Queries the selected nodes, and adds a failed result for each machine of a cluster file that is not enrolled. */
 async function querySelectedNodes(
