@@ -20,6 +20,7 @@ export function findImmutableFieldHint(field: FieldChange, change: DocumentChang
   const { path } = field;
   const { running, proposal } = change;
   if (field.hint !== undefined) return field.hint;
+  if (/^zfs\b/.test(path)) return "this release has no ZFS, so remove the zfs block, and use raid and luks instead";
   if (isNewStorage(field))
     return "add it with `cctl disk add ADDR --file FILE`, using a document that changes nothing else";
   if (isTunnelField(listTunnelChanges(running, proposal), path))
@@ -40,10 +41,24 @@ export function findImmutableFieldHint(field: FieldChange, change: DocumentChang
   return undefined;
 }
 
+/** All controllers must agree on these fields. */
+const CLUSTER_WIDE_FIELD = /^(?:network\.(?:podCIDR|serviceCIDR|cni)|ha\b|cluster\.endpoint)/;
+/** These fields describe what is written on the data disks, which a plain reset keeps. */
+const DISK_FORMAT_FIELD = /^(?:disks|raid|luks)\[[^\]]+\]\.(?:filesystem|level|unlock|passphrase)$/;
+
 /** Describes the reset that the remaining fields need, and how to keep the cluster through it. */
 export function describeReset(paths: readonly string[], { running, proposal }: DocumentChange): string {
   const reset = `changing ${paths.join(", ")} requires a reset, which erases the node's Kubernetes data (see \`cctl reset ADDR --dry-run\`)`;
-  return running.role === "worker" || proposal.role === "worker"
-    ? reset
-    : `${reset}; if this is the only controller, run \`cctl backup ADDR\` first`;
+  const isController = running.role !== "worker" && proposal.role !== "worker";
+  const shared = paths.filter((path) => running.role !== "single" && CLUSTER_WIDE_FIELD.test(path)).join(", ");
+  const onDisk = paths.filter((path) => DISK_FORMAT_FIELD.test(path)).join(", ");
+  return [
+    reset,
+    shared !== "" &&
+      `the whole cluster shares ${shared}, so resetting this node alone does not change it for a cluster with other nodes`,
+    onDisk !== "" && `a reset keeps the data disks, so ${onDisk} also needs --wipe-disks, which erases all of them`,
+    isController && "if this is the only controller, run `cctl backup ADDR` first",
+  ]
+    .filter((part) => part !== false)
+    .join("; ");
 }

@@ -23,6 +23,7 @@ test.each([
   ["cctl addon remove ADDR web", SINGLE + ADDON, SINGLE],
   ["cctl disk add ADDR", SINGLE + ADDON, SINGLE + DISK],
   ["cctl disk replace ADDR data", raidOf("B"), raidOf("C")],
+  ["has no ZFS", SINGLE, `${SINGLE}zfs: [{name: tank, vdevs: [{devices: [/dev/disk/by-id/a]}]}]`],
   ["only at its first boot", workerWith("a"), workerWith("b")],
   ["install the node again", `${SINGLE}install: {disk: {type: ssd}}`, `${SINGLE}install: {disk: {type: nvme}}`],
   ["--grow", workerWith("a"), `${workerWith("a")}cluster: {endpoint: 192.0.2.100}`],
@@ -42,4 +43,11 @@ test("leads a single node to another role through a restore", async () => {
   expect(await refuse(SINGLE, "role: controller+worker")).toMatch(
     /cctl backup ADDR.*cctl restore ADDR BACKUP --config FILE.*volumes stay.*set storage.type to sqlite/,
   );
+});
+
+test.each([
+  ["resetting this node alone does not", "role: controller", "role: controller\nnetwork: {podCIDR: 10.8.0.0/16}"],
+  ["also needs --wipe-disks", SINGLE + DISK, SINGLE + DISK.replace("mountPoint", "filesystem: xfs, $&")],
+])("says when a plain reset is not enough: %s", async (warning, running, proposal) => {
+  expect(await refuse(running, proposal)).toContain(warning);
 });

@@ -69,3 +69,10 @@ test("a controller that may have peers does not turn volumes on alone", async ()
   k0s.on("etcd member-list", k0sError("no leader"));
   expect(await plan({})).toMatchObject({ body: { reason: "coordinated" } });
 });
+
+test("leads to a new path through a backup and a restore", async () => {
+  const { k0s, plan } = createNode({ volumes: {} });
+  k0s.on(QUERY, formatPersistentVolumes({ [DIRECTORY]: "w1" }));
+  const error = expect.stringMatching(/backup\.volumes.*cctl volume backup.*delete the claims.*cctl volume restore/);
+  expect(await plan({ path: "/srv/v" })).toMatchObject({ body: { error } });
+});

@@ -28,9 +28,15 @@ export async function checkVolumesChange(
   if (claims.length === 0) return undefined;
   const change = next === undefined ? "remove the volumes block" : "change volumes.path";
   const leftovers = isWorker ? "directories that remain there" : "volumes that `kubectl get pv` still lists for them";
+  const deletion = `delete the claims and any ${leftovers}`;
+  const setup = running.backup?.volumes === undefined ? "apply backup.volumes with the old path, " : "";
+  const steps =
+    next === undefined
+      ? `copy the data elsewhere and then ${deletion}`
+      : `move the data through a backup: ${setup}stop the pods, run \`cctl volume backup\` for each node with a volume, check that every claim has a copy, ${deletion}, apply the new path, create the claims again on the same nodes, and run \`cctl volume restore\` with --snapshot for each`;
   return applyRefusal(
     409,
     "volumes",
-    `cannot ${change} while ${old} holds the data of volume claims: ${formatNameList(claims, MAX_NAMED_CLAIMS)}; undo this change, or copy the data elsewhere and then delete the claims and any ${leftovers}; nothing was changed`,
+    `cannot ${change} while ${old} holds the data of volume claims: ${formatNameList(claims, MAX_NAMED_CLAIMS)}; undo this change, or ${steps}; nothing was changed`,
   );
 }

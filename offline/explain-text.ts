@@ -22,11 +22,21 @@ export const FIELD_CHANGE_EFFECT_DESCRIPTIONS: Readonly<Record<FieldClass, strin
   "own-verb": "changes are refused; use the dedicated command instead",
 };
 
-/** A reset keeps the installed system, so it cannot change how that system was installed. */
-const describeChange = (pattern: string, fieldClass: FieldClass): string =>
-  fieldClass === "immutable" && pattern.startsWith("install.")
-    ? "changes are refused; install the node again to change this field"
-    : FIELD_CHANGE_EFFECT_DESCRIPTIONS[fieldClass];
+/** The immutable fields that a reset of the node does not change. */
+const WAYS_WITHOUT_RESET: readonly (readonly [pattern: RegExp, way: string])[] = [
+  [/^install\./, "install the node again to change this field"],
+  [/^zfs\b/, "this release has no ZFS"],
+  [/^addons\b/, "run `cctl addon remove` first to change this field"],
+  [
+    /^(?:network\.(?:podCIDR|serviceCIDR|cni)|storage\.type|cluster\.kubeletDirectory)$/,
+    "create a new cluster to change this field",
+  ],
+];
+
+function describeChange(pattern: string, fieldClass: FieldClass): string {
+  const [, way] = WAYS_WITHOUT_RESET.find(([fields]) => fieldClass === "immutable" && fields.test(pattern)) ?? [];
+  return way === undefined ? FIELD_CHANGE_EFFECT_DESCRIPTIONS[fieldClass] : `changes are refused; ${way}`;
+}
 
 export function formatFieldExplanation(field: FieldDocumentation, program = "corium"): string {
   const rows: (readonly [string, string])[] = [

@@ -172,3 +172,8 @@ function valueAt(document: unknown, pattern: string): unknown {
   for (const name of pattern.replaceAll("[]", ".0").split(".")) current = getValueAtPath(current, [name]);
   return current;
 }
+
+test("explain advises no reset for a field that a reset of the node does not change", () => {
+  const fields = explainAllFields().filter(({ pattern }) => /^(?:zfs|install|addons|network\.podCIDR)/.test(pattern));
+  expect(fields.map((field) => formatFieldExplanation(field)).join("")).not.toContain("reset the node");
+});
