@@ -9,6 +9,7 @@ import {
   describeK0sFailure,
   explainApiServerNotReady,
   explainK0sNotReady,
+  readK0sVersion,
   waitForCondition,
   waitUntilK0sReady,
 } from "./control.ts";
@@ -143,4 +144,13 @@ test("repeats a quick check less often on a machine where it is slow", async () 
     { what: "k0s", timeoutMs: 100_000, quickCheck, probe: async () => ok("starting") },
   );
   expect(checks).toBe(16);
+});
+
+test("reads the version from a k0s that takes a minute to start", async () => {
+  const host = fakeHost({
+    programs: {
+      k0s: ({ timeoutMs = 0 }) => (timeoutMs > 60_000 ? "v1.36.3+k0s.2\n" : { exitCode: null, timedOut: true }),
+    },
+  });
+  expect(await readK0sVersion(host)).toEqual(ok("v1.36.3+k0s.2"));
 });

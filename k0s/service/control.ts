@@ -173,8 +173,11 @@ export async function readK0sStatus(host: Host): Promise<Result<K0sStatus, AppEr
   return fail("k0s-silent", `k0s status: ${reason}`);
 }
 
+/** A busy node is slow to load the large binary, and a whole backup or restore fails without the version. */
+const VERSION_TIMEOUT_MS = 120_000;
+
 export async function readK0sVersion(host: Host): Promise<Result<string, AppError>> {
-  const result = await runK0sCommand(host, ["version"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
+  const result = await runK0sCommand(host, ["version"], { timeoutMs: VERSION_TIMEOUT_MS });
   if (result.exitCode !== 0) return fail("k0s-version", `k0s version: ${describeK0sFailure(result)}`);
   return parseK0sVersion(result.stdout);
 }
