@@ -4,14 +4,14 @@
  * The release is built from the repository's history. Each test of a group continues from the previous one.
  */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
-import { readFileSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 import { type ContainerLabOptions, createContainerTestLab } from "../../sandbox/container/lab.ts";
 import { formatTestNetworkIp } from "../../sandbox/container/network.ts";
 import { cctlPath } from "../../sandbox/qemu/node.ts";
 import { until } from "../../sandbox/until.ts";
-import { buildReleasedContainerRoot } from "../qemu/harness/released-image.ts";
+import { EARLY_RELEASE, LAST_RELEASE, buildReleasedContainerRoot } from "../qemu/harness/released-image.ts";
 import { createReplaceableCctl } from "../qemu/harness/replaceable-cctl.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { expectApplyChangesNothing, expectNothingPending, expectOneCluster } from "./cluster-file/checks.ts";
@@ -29,7 +29,10 @@ const W2: SiteMachine = { name: "w2", number: 22, role: "worker" };
 const VIP_BLOCKS = { all: { firewall: FIREWALL } };
 const SYSCTL = "net.ipv4.tcp_fin_timeout";
 
-const releasedRoot = await buildReleasedContainerRoot();
+const release = process.env["CORIUM_RELEASED_COMMIT"] ?? LAST_RELEASE;
+/** The early release cannot change labels, move, grow, or find a taken name before the first boot. */
+const isEarly = release === EARLY_RELEASE;
+const releasedRoot = await buildReleasedContainerRoot(release);
 const releasedCctl = join(releasedRoot, "usr/bin/cctl");
 const cctl = createReplaceableCctl(releasedCctl);
 afterAll(() => cctl.remove());
@@ -147,29 +150,44 @@ describeMix(
       await expectOneCluster(site, site.file.machines);
       await expectNothingPending(site, site.file.machines);
     },
-    "replaces a dead worker at its old address, where only the first boot can tell": async (site) => {
-      await site.lab.destroy(site.node("w1"));
-      await eventually("w1 not to be Ready", async () =>
-        (await site.node("c1").kubectl(["get", "node", "w1"])).includes("NotReady"),
-      );
-      await site.lab.operator.must(["forget", "w1", "--yes"]);
-      await site.bootAndClaim(site.file.machines.filter(({ name }) => name === "w1"));
-      await expect(site.apply()).rejects.toThrow(/already exists in the cluster[^]*run the same command again/);
-      await site.followHint(await site.expectRefusal());
-      await expectOneCluster(site, site.file.machines);
-    },
+    ...(isEarly && {
+      "replaces a dead worker at its old address, where only the first boot can tell": async (site) => {
+        await site.lab.destroy(site.node("w1"));
+        await eventually("w1 not to be Ready", async () =>
+          (await site.node("c1").kubectl(["get", "node", "w1"])).includes("NotReady"),
+        );
+        await site.lab.operator.must(["forget", "w1", "--yes"]);
+        await site.bootAndClaim(site.file.machines.filter(({ name }) => name === "w1"));
+        await expect(site.apply()).rejects.toThrow(/already exists in the cluster[^]*run the same command again/);
+        await site.followHint(await site.expectRefusal());
+        await expectOneCluster(site, site.file.machines);
+      },
+    }),
     "adds a controller with the VRRP password of the released store": async (site) => {
       site.file.machines = [...site.file.machines, C2];
       await site.bootAndClaim([C2]);
       await site.apply();
       await expectOneCluster(site, site.file.machines);
     },
-    "refuses a new label, and names the upgrade": (site) =>
-      expectUpgradeNeeded(site, "w1", () => site.edit("w1", { document: { node: { labels: { rack: "a" } } } })),
-    "refuses to move a controller, and names the upgrade": (site) => {
-      const links = [{ match: "host0", addresses: [`${formatTestNetworkIp(15)}/24`], gateway: "10.0.2.2" }];
-      const document = { ...site.file.machines.find(({ name }) => name === "c2")?.document, links };
-      return expectUpgradeNeeded(site, "c2", () => site.edit("c2", { number: 15, document }), "--move", "c2");
+    ...(isEarly && {
+      "refuses a new label, and names the upgrade": (site) =>
+        expectUpgradeNeeded(site, "w1", () => site.edit("w1", { document: { node: { labels: { rack: "a" } } } })),
+      "refuses to move a controller, and names the upgrade": (site) => {
+        const links = [{ match: "host0", addresses: [`${formatTestNetworkIp(15)}/24`], gateway: "10.0.2.2" }];
+        const document = { ...site.file.machines.find(({ name }) => name === "c2")?.document, links };
+        return expectUpgradeNeeded(site, "c2", () => site.edit("c2", { number: 15, document }), "--move", "c2");
+      },
+    }),
+    ...(!isEarly && {
+      "issues one kubeconfig for two runs without the file": async (site) => {
+        for (const isIssued of [true, false]) {
+          rmSync(join(site.lab.operator.directory, KUBECONFIG_FILE));
+          expect((await site.apply()).includes("issued a new key")).toBe(isIssued);
+        }
+      },
+    }),
+    "prints a node's running document": async ({ lab }) => {
+      expect(await lab.operator.must(["status", "c1", "--document"])).toContain("role: controller+worker");
     },
     "leaves a store with which the released cctl reports no change": async (site) => {
       site.writeFile(site.file.machines, site.file.blocks);
@@ -179,16 +197,17 @@ describeMix(
   },
 );
 
-describeMix(
-  "this cctl with one released controller",
-  { nodeRoot: releasedRoot },
-  {
-    "refuses to grow the cluster, and names the upgrade": async (site) => {
-      site.file.machines = [C1];
-      await site.bootAndClaim([C1]);
-      await site.apply();
-      cctl.install(cctlPath);
-      await expectUpgradeNeeded(site, "c1", () => (site.file.blocks = VIP_BLOCKS), "--grow");
+if (isEarly)
+  describeMix(
+    "this cctl with one released controller",
+    { nodeRoot: releasedRoot },
+    {
+      "refuses to grow the cluster, and names the upgrade": async (site) => {
+        site.file.machines = [C1];
+        await site.bootAndClaim([C1]);
+        await site.apply();
+        cctl.install(cctlPath);
+        await expectUpgradeNeeded(site, "c1", () => (site.file.blocks = VIP_BLOCKS), "--grow");
+      },
     },
-  },
-);
+  );

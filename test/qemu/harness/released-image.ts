@@ -1,26 +1,30 @@
-/** Builds the test images of the last release from this repository's history. */
+/** Builds the test images of earlier releases from this repository's history. */
 import { dirname, join } from "node:path";
 import { ensureDevelopmentSigner } from "../../../iso/build/signing.ts";
 import { chooseTestK0s } from "../../../sandbox/container/k0s.ts";
 import { runHostTool } from "./disk.ts";
 import { findEarlierReleaseImage, locateImageFiles, type TestImage } from "./image.ts";
 
-const RELEASED_COMMIT = "8d5b85a8";
+/** The first release with cluster files. The VM tests upgrade from it, which crosses the most changes. */
+export const EARLY_RELEASE = "8d5b85a8";
+export const LAST_RELEASE = "f788c7af";
 const repository = join(import.meta.dir, "../../..");
-const checkout = join(repository, "out/released");
+const getCheckout = (commit: string): string => join(repository, `out/released-${commit}`);
 
 /** Builds with this checkout's signing key, so that the result accepts this checkout's bundles. */
-const BUILD_SCRIPT = `set -e; cd "$0"
-[ -d out/released ] || git clone --shared --no-checkout . out/released
-git -C out/released checkout --force ${RELEASED_COMMIT}
-mkdir -p out/released/out
-cp -aT out/signing/ out/released/out/signing
-exec out/released/dev image "$@"`;
+const BUILD_SCRIPT = `set -e; cd "$0"; checkout=$1; commit=$2; shift 2
+[ -d "$checkout" ] || git clone --shared --no-checkout . "$checkout"
+git -C "$checkout" checkout --force "$commit"
+mkdir -p "$checkout/out"
+cp -aT out/signing/ "$checkout/out/signing"
+exec "$checkout/dev" image "$@"`;
 
 /** Test files that run side by side share the checkout, so their builds take turns. */
-async function buildRelease(options: readonly string[]): Promise<void> {
+async function buildRelease(commit: string, options: readonly string[]): Promise<void> {
   ensureDevelopmentSigner(join(repository, "out/signing"));
-  await runHostTool(["flock", "--close", `${checkout}.lock`, "sh", "-c", BUILD_SCRIPT, repository, ...options]);
+  const checkout = getCheckout(commit);
+  const build = ["sh", "-c", BUILD_SCRIPT, repository, checkout, commit, ...options];
+  await runHostTool(["flock", "--close", `${checkout}.lock`, ...build]);
 }
 
 export interface EarlierRelease {
@@ -29,18 +33,19 @@ export interface EarlierRelease {
   readonly program: string;
 }
 
-/** Returns the build that CORIUM_VM_EARLIER_IMAGE names, or builds the last release into a directory called `name`. */
+/** Returns the build that CORIUM_VM_EARLIER_IMAGE names, or builds the early release into a directory called `name`. */
 export async function prepareEarlierRelease(name: string): Promise<EarlierRelease> {
   const given = findEarlierReleaseImage();
   if (given !== undefined) return { image: given, program: join(dirname(given.iso), "corium") };
+  const checkout = getCheckout(EARLY_RELEASE);
   const out = join(checkout, "out", name);
-  await buildRelease(["--k0s", "sim", "--dev-shell", "--out", out]);
+  await buildRelease(EARLY_RELEASE, ["--k0s", "sim", "--dev-shell", "--out", out]);
   return { image: locateImageFiles(out), program: join(checkout, "out/corium") };
 }
 
 /** Returns the root filesystem for container nodes, which also holds that release's cctl. */
-export async function buildReleasedContainerRoot(): Promise<string> {
-  const out = join(checkout, "out/container");
-  await buildRelease([...chooseTestK0s().argv, "--root-only", "--out", out]);
+export async function buildReleasedContainerRoot(commit: string): Promise<string> {
+  const out = join(getCheckout(commit), "out/container");
+  await buildRelease(commit, [...chooseTestK0s().argv, "--root-only", "--out", out]);
   return join(out, "root");
 }
