@@ -5,13 +5,12 @@
 import { deriveAgeRecipients } from "../../lib/archive/age.ts";
 import { isAgeRecipient } from "../../config/age-key.ts";
 import { formatSize } from "../../lib/core/size.ts";
-import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
-import { err, ok, type Result } from "../../lib/core/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { printResponse, printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { readOrCreateBackupKey, readBackupKey, BACKUP_KEY_FLAG } from "../cli/backup-key.ts";
 import {
-  createBackup,
   downloadBackup,
   refuseExistingFile,
   takeVerifiedBackup,
@@ -23,8 +22,7 @@ import { describeUnusualBackups, readBackupListing, selectNewestBackup } from ".
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatBackupList, formatBackupManifest } from "../output/backup.ts";
-import { backUpVolumesIfScheduled } from "../actions/volume-backup.ts";
-import { formatVolumeTable } from "../output/volume-backup.ts";
+import { backupRunCommand } from "./backup-run.ts";
 import { checkVolumeCopies } from "./volume-backup.ts";
 
 type CommandResult = Promise<Result<number, AppError>>;
@@ -58,14 +56,7 @@ export const backupCommands: readonly CctlCommand[] = [
     flags: [],
     run: printKey,
   },
-  {
-    words: ["backup", "run"],
-    operands: "ADDR",
-    summary: "Run the document's scheduled backup now",
-    example: "cctl backup run node1",
-    flags: [],
-    run: runScheduled,
-  },
+  backupRunCommand,
   {
     words: ["backup", "list"],
     operands: "ADDR",
@@ -112,30 +103,6 @@ async function printKey(context: CctlContext): CommandResult {
   if (!recipients.ok) return recipients;
   if (context.output === "text") context.io.out(`${recipients.value.join("\n")}\n`);
   else printJsonOrYaml(context, { recipients: recipients.value });
-  return ok(cctlExitCodes.done);
-}
-
-/** Backs up the control plane and then the volumes. A failure of one does not prevent the other. */
-async function runScheduled(context: CctlContext, { positionals: [node = ""] }: ParsedArguments): CommandResult {
-  const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
-  const isText = context.output === "text";
-  const name = await createBackup(context, client.value, { scheduled: true });
-  if (!name.ok && (context.io.signal.aborted || name.error.code === "unreachable")) return name;
-  if (name.ok && isText)
-    context.io.out(`backup ${escapeControlChars(name.value)} was stored and verified by reading it back\n`);
-  const copied = await backUpVolumesIfScheduled(context, client.value);
-  if (copied?.ok === true && isText) context.io.out(formatVolumeTable(copied.value, context.clock.nowMs()));
-  if (!name.ok && (copied === undefined || name.error.code !== "not-a-controller")) {
-    if (copied?.ok !== false || copied.error.code === name.error.code) return name;
-    return err({ ...name.error, details: [...(name.error.details ?? []), formatErrorOnOneLine(copied.error)] });
-  }
-  if (copied?.ok === false) return copied;
-  if (!isText)
-    printJsonOrYaml(context, {
-      ...(name.ok && { name: name.value }),
-      ...(copied && { volumes: copied.value.volumes }),
-    });
   return ok(cctlExitCodes.done);
 }
 

@@ -76,6 +76,10 @@ describe("backup", () =>
     ],
     ["accepts disabled backups on a worker", "role: worker\njoin: {tokenFrom: {file: /t}}\nbackup: {enabled: false}\n"],
     [
+      "keeps the settings of paused backups",
+      "role: single\nbackup: {enabled: false, path: /srv/b, keep: 3, volumes: {}}\n",
+    ],
+    [
       "refuses other fields unless backups are enabled",
       "role: single\nbackup: {path: /srv/b, keep: 3, schedule: hourly}\n",
       "conflict backup.path",

@@ -19,6 +19,8 @@ const S3 = ["backup", "s3"];
 export function validateBackupConfig(context: ValidationRuleContext): void {
   const { backup, role } = context.draft;
   if (backup === undefined || !context.isValidAt(["backup", "enabled"])) return;
+  // An explicit `false` pauses the backups, whereas a missing `enabled` was probably forgotten.
+  if (backup.enabled === false && context.given(["backup", "enabled"])) return;
   if (backup.enabled !== true) {
     for (const field of FIELDS.filter((name) => context.given(["backup", name]))) {
       if (field === "schedule" && backup.schedule === "daily") continue;

@@ -141,7 +141,7 @@ const backupFields = z.strictObject({
     .meta({
       class: "host",
       description: "Whether to create backups on a schedule.",
-      rule: "must be true to use the other backup fields",
+      rule: "required with the other backup fields; false pauses backups, and those fields are ignored",
       examples: [true],
     }),
   recipients: z

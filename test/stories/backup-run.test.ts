@@ -1,0 +1,54 @@
+/** Tests `cctl backup run` with several nodes. */
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { installFakeBackups } from "../support/fake-backups.ts";
+import { recordBaseline } from "../support/in-service.ts";
+import { createClusterSite } from "./cluster-site.ts";
+
+setDefaultTimeout(180_000);
+
+const CA_PATH = "/var/lib/k0s/pki/ca.crt";
+const site = createClusterSite();
+beforeAll(async () => {
+  const nodes = [await site.boot("c1", 11), await site.boot("w1", 21)];
+  site.write(["c1", "w1"]);
+  expect((await site.apply()).status).toBe(0);
+  for (const { services, machine, state } of nodes) {
+    const authority = machine.text(CA_PATH) ?? "";
+    Object.assign(services, { backups: installFakeBackups(machine, state).ports });
+    machine.put(CA_PATH, authority);
+  }
+});
+afterAll(() => site.close());
+
+async function scheduleBackups(enabled: boolean): Promise<void> {
+  const backup = { enabled, recipients: [(await site.cctl("backup key")).out.trim()] };
+  const document = { role: "controller+worker", cluster: { name: "shop" }, node: { name: "c1" }, backup };
+  recordBaseline(site.node("c1").state, JSON.stringify(document), { hostname: "c1" });
+}
+
+test("skips a file's machines that have no backups, and prints one object", async () => {
+  await scheduleBackups(true);
+  const { status, out, err } = await site.cctl("backup run -f cluster.yaml -o json");
+  expect([status, err]).toEqual([0, err]);
+  expect(JSON.parse(out)).toMatchObject({
+    status: "applied",
+    changes: [{ node: "c1", changes: ["control plane backed up"] }],
+    machines: [{ name: "c1", backup: expect.stringContaining(".tar.age") }, { name: "w1" }],
+  });
+});
+
+test("goes on after a named node has failed, and fails in the end", async () => {
+  await scheduleBackups(true);
+  expect(await site.cctl("backup run w1 c1")).toMatchObject({
+    status: 1,
+    out: expect.stringMatching(/^w1:\nfailed\nc1:\n[^]*was stored/),
+    err: expect.stringContaining("failed to back up w1\n"),
+  });
+  expect((await site.cctl("backup run")).status).toBe(2);
+});
+
+test("fails if all backups are paused", async () => {
+  await scheduleBackups(false);
+  const { status, out } = await site.cctl("backup run -f cluster.yaml -o json");
+  expect([status, JSON.parse(out)]).toMatchObject([1, { status: "failed", error: { code: "not-scheduled" } }]);
+});
