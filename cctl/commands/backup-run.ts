@@ -13,7 +13,7 @@ import { type SelectedNodes, listRespondingNodes, notEnrolledError, selectNodes 
 import { IDENTITY_TIMEOUT_MS, queryNodeStatuses } from "../nodes/query-nodes.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatVolumeTable } from "../output/volume-backup.ts";
-import { printJsonOrYaml } from "../shell/print-response.ts";
+import { printIfText, printJsonOrYaml } from "../shell/print-response.ts";
 
 type CommandResult = Promise<Result<number, AppError>>;
 
@@ -62,7 +62,7 @@ async function backUpNodes(context: CctlContext, { nodes, checkIdentities }: Sel
       failures.set(label, appError("interrupted", "interrupted before its backup started"));
       continue;
     }
-    printText(context, `${escapeControlChars(label)}:\n`);
+    printIfText(context, `${escapeControlChars(label)}:\n`);
     const outcome: BackupOutcome = status.ok ? await backUpNode(context, label) : { error: status.error };
     outcomes.set(label, outcome);
     if (outcome.name !== undefined) changes.set({ label }, "control plane", "backed up");
@@ -70,7 +70,7 @@ async function backUpNodes(context: CctlContext, { nodes, checkIdentities }: Sel
     if (outcome.error === undefined) continue;
     const isSkipped = outcome.isUnscheduled === true && checkIdentities !== undefined;
     if (!isSkipped) failures.set(label, outcome.error);
-    printText(context, isSkipped ? "skipped, because its document schedules no backup\n" : "failed\n");
+    printIfText(context, isSkipped ? "skipped, because its document schedules no backup\n" : "failed\n");
   }
   const error = summarizeFailures(failures) ?? (changes.isEmpty() ? NOTHING_SCHEDULED : undefined);
   const machines = statuses.value.map(({ name: label, status }) => ({
@@ -101,9 +101,9 @@ async function backUpNode(context: CctlContext, node: string): Promise<BackupOut
   const name = await createBackup(context, client.value, { scheduled: true });
   if (!name.ok && (context.io.signal.aborted || name.error.code === "unreachable")) return { error: name.error };
   if (name.ok)
-    printText(context, `backup ${escapeControlChars(name.value)} was stored and verified by reading it back\n`);
+    printIfText(context, `backup ${escapeControlChars(name.value)} was stored and verified by reading it back\n`);
   const copied = await backUpVolumesIfScheduled(context, client.value);
-  if (copied?.ok === true) printText(context, formatVolumeTable(copied.value, context.clock.nowMs()));
+  if (copied?.ok === true) printIfText(context, formatVolumeTable(copied.value, context.clock.nowMs()));
   const volumes: BackupOutcome = copied?.ok === true ? { volumes: copied.value.volumes } : { error: copied?.error };
   if (name.ok) return { name: name.value, ...volumes };
   const { error } = name;
@@ -111,8 +111,4 @@ async function backUpNode(context: CctlContext, node: string): Promise<BackupOut
   if (error.code === "not-a-controller") return volumes;
   if (copied.ok || copied.error.code === error.code) return { ...volumes, error };
   return { error: { ...error, details: [...(error.details ?? []), formatErrorOnOneLine(copied.error)] } };
-}
-
-function printText({ io, output }: CctlContext, text: string): void {
-  if (output === "text") io.out(text);
 }

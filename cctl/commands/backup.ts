@@ -7,7 +7,8 @@ import { isAgeRecipient } from "../../config/age-key.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { printResponse, printJsonOrYaml } from "../shell/print-response.ts";
+import { printOutcome } from "../shell/change.ts";
+import { printResponse } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { readOrCreateBackupKey, readBackupKey, BACKUP_KEY_FLAG } from "../cli/backup-key.ts";
 import {
@@ -101,9 +102,10 @@ async function printKey(context: CctlContext): CommandResult {
   const key = await readOrCreateBackupKey(context);
   const recipients = key.ok ? await deriveAgeRecipients(key.value) : key;
   if (!recipients.ok) return recipients;
-  if (context.output === "text") context.io.out(`${recipients.value.join("\n")}\n`);
-  else printJsonOrYaml(context, { recipients: recipients.value });
-  return ok(cctlExitCodes.done);
+  return printOutcome(
+    context,
+    ok({ text: `${recipients.value.join("\n")}\n`, data: { recipients: recipients.value } }),
+  );
 }
 
 async function createAndFetch(
@@ -168,18 +170,12 @@ async function fetchStored(
   if (!saved.ok) return saved;
   if (key.ok) return printBackup(context, await verifyBackup(context, saved.value, key.value));
   context.io.err(`cctl: warning: the backup was downloaded but not verified: ${key.error.message}\n`);
-  if (context.output === "text") context.io.out(`${saved.value}\n`);
-  else printJsonOrYaml(context, { file: saved.value });
-  return ok(cctlExitCodes.done);
+  return printOutcome(context, ok({ text: `${saved.value}\n`, data: { file: saved.value } }));
 }
 
-function printBackup(context: CctlContext, verified: Result<VerifiedBackup, AppError>): Result<number, AppError> {
+async function printBackup(context: CctlContext, verified: Result<VerifiedBackup, AppError>): CommandResult {
   if (!verified.ok) return verified;
   const { file, sizeBytes, manifest } = verified.value;
-  if (context.output !== "text") printJsonOrYaml(context, { file, sizeBytes, manifest });
-  else
-    context.io.out(
-      `${escapeControlChars(file)} (${formatSize(sizeBytes)}) is a valid backup\n${formatBackupManifest(manifest)}`,
-    );
-  return ok(cctlExitCodes.done);
+  const text = `${escapeControlChars(file)} (${formatSize(sizeBytes)}) is a valid backup\n${formatBackupManifest(manifest)}`;
+  return printOutcome(context, ok({ text, data: { file, sizeBytes, manifest } }));
 }

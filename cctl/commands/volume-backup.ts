@@ -1,12 +1,13 @@
 /** Implements the commands that list a node's volumes, back them up and check their copies. */
 import { deriveAgeRecipients } from "../../lib/archive/age.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { createNodeClient } from "../client/client.ts";
-import { printJsonOrYaml, printResponse } from "../shell/print-response.ts";
+import { changeNode, printOutcome, withoutQuestion } from "../shell/change.ts";
+import { describeResponse } from "../shell/outcome.ts";
+import { readNode } from "../shell/read.ts";
 import { explainMissingRoute, runVolumeTaskOnNode } from "../actions/volume-backup.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatVolumeList, formatVolumeTable } from "../output/volume-backup.ts";
@@ -20,7 +21,15 @@ export const volumeBackupCommands: readonly CctlCommand[] = [
     summary: "List a node's volumes and the last good copy of each",
     example: "cctl volume list node1",
     flags: [],
-    run: listVolumes,
+    run: readNode(async (client, _, { clock }) => {
+      const response = await client.get("/v1/volume-backup");
+      if (!response.ok) return explainMissingRoute(client, response.error);
+      return describeResponse(
+        response,
+        (status) => formatVolumeList(status, clock.nowMs()),
+        ({ problem, missing }) => problem !== undefined || missing !== undefined,
+      );
+    }),
   },
   {
     words: ["volume", "backup"],
@@ -28,28 +37,16 @@ export const volumeBackupCommands: readonly CctlCommand[] = [
     summary: "Back up a node's volumes now, without the control plane",
     example: "cctl volume backup node1",
     flags: [],
-    run: backUpVolumes,
+    run: changeNode((client, _, context) =>
+      withoutQuestion(async () => {
+        const status = await runVolumeTaskOnNode(context, client, "backup");
+        if (!status.ok) return status;
+        const { volumes } = status.value;
+        return ok({ text: formatVolumeTable(status.value, context.clock.nowMs()), data: { volumes } });
+      }),
+    ),
   },
 ];
-
-async function listVolumes(context: CctlContext, { positionals: [node = ""] }: ParsedArguments): CommandResult {
-  const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
-  const response = await client.value.get("/v1/volume-backup");
-  if (!response.ok) return explainMissingRoute(client.value, response.error);
-  printResponse(context, response.value, (status) => formatVolumeList(status, context.clock.nowMs()));
-  const { problem, missing } = response.value.json;
-  return ok(problem === undefined && missing === undefined ? cctlExitCodes.done : cctlExitCodes.failed);
-}
-
-async function backUpVolumes(context: CctlContext, { positionals: [node = ""] }: ParsedArguments): CommandResult {
-  const client = await createNodeClient(context, node);
-  const status = client.ok ? await runVolumeTaskOnNode(context, client.value, "backup") : client;
-  if (!status.ok) return status;
-  if (context.output === "text") context.io.out(formatVolumeTable(status.value, context.clock.nowMs()));
-  else printJsonOrYaml(context, { volumes: status.value.volumes });
-  return ok(cctlExitCodes.done);
-}
 
 /** Has the node verify its repository and password file, and checks that this file is encrypted to `key`. */
 export async function checkVolumeCopies(context: CctlContext, node: string, key: Secret): CommandResult {
@@ -65,7 +62,6 @@ export async function checkVolumeCopies(context: CctlContext, node: string, key:
     });
   }
   const verdict = `all data in ${escapeControlChars(repository)} is intact, and its password is encrypted to your key\n`;
-  if (context.output === "text") context.io.out(verdict + formatVolumeTable(status.value, context.clock.nowMs()));
-  else printJsonOrYaml(context, { repository, volumes });
-  return ok(cctlExitCodes.done);
+  const text = verdict + formatVolumeTable(status.value, context.clock.nowMs());
+  return printOutcome(context, ok({ text, data: { repository, volumes } }));
 }
