@@ -113,7 +113,12 @@ describe.each(["current", "older"])("with %s nodes, every command refuses a file
   test("the same addresses, but another cluster name", async () => {
     writeFile("b.yaml", "staging", [11, 21].map(at));
     await expectAllCommandsRefuse("b.yaml", /(belongs to|c1 of) cluster shop/, [11, 21]);
-    expect((await site.cctl("status -f b.yaml -o json")).out).toBe("");
+    expect(JSON.parse((await site.cctl("status -f b.yaml -o json")).out)).toEqual({
+      status: "failed",
+      error: expect.objectContaining({ code: "other-cluster" }),
+      changes: [],
+      machines: [],
+    });
   });
 
   test("the worker of another cluster of the same name", async () => {
