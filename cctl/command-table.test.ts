@@ -43,6 +43,17 @@ test.each([
   for (const alias of command.aliases ?? []) expect(helpOf(["all"])).not.toContain(`  ${alias} `);
 });
 
+test("every command is in one of the groups in cli/help.ts", () => {
+  const help = helpOf(["all"]);
+  expect(help).not.toContain("Other:");
+  expect(cctlCommands.map(({ words }) => words.join(" ")).filter((name) => !help.includes(`\n  ${name} `))).toEqual([]);
+});
+
+test.each(["replace", "move"])("the help of cluster %s and of cluster apply say when to use the other", (verb) => {
+  expect(helpOf(["cluster", verb])).toContain(`cctl cluster apply -f FILE --${verb} NAME`);
+  expect(helpOf(["cluster", "apply"])).toContain(`cctl cluster ${verb}`);
+});
+
 test("a released first word still has help", () => {
   expect(helpOf(["ca"])).toContain("Switch nodes");
 });

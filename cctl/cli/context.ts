@@ -63,6 +63,8 @@ export interface CommandUsage {
   /** The operands as shown in help, such as `ADDR [ID]`. Brackets mark optional operands. */
   readonly operands: string;
   readonly summary: string;
+  /** Lines that say when to use this command, and when another. */
+  readonly advice?: readonly string[];
   /** A complete command line, shown at the end of the command's help. */
   readonly example?: string;
   readonly flags: readonly FlagSpec[];

@@ -12,7 +12,7 @@ const firstSteps: readonly (readonly [string, string])[] = [
   ["logs ADDR -f", "Follow the logs of a node"],
 ];
 
-/** Help sections, each with the first words of its commands. A command not listed here appears under "Other". */
+/** Help sections, each with the first words of its commands. A test fails for a command that is in none. */
 const groups: readonly (readonly [string, string])[] = [
   ["Cluster", "cluster kubeconfig addon peer handover join-token worker-config"],
   ["Nodes", "nodes enroll trust rename forget reset ui"],
@@ -24,6 +24,7 @@ const groups: readonly (readonly [string, string])[] = [
   ["Encryption", "luks"],
   ["Recovery", "backup restore unfence remove-unfinished-member"],
   ["Access", "pki access"],
+  ["Tools", "iso version completion"],
 ];
 
 const ADDR_EXPLANATION = "ADDR is a node's local name or its address.";
@@ -33,8 +34,7 @@ function groupCommands(commands: readonly CommandUsage[]): readonly (readonly [s
     ([title, firsts]) =>
       [title, firsts.split(" ").flatMap((first) => commands.filter(({ words }) => words[0] === first))] as const,
   );
-  const other = commands.filter((command) => !named.some(([, members]) => members.includes(command)));
-  return [...named, ["Other", other] as const].filter(([, members]) => members.length > 0);
+  return named.filter(([, members]) => members.length > 0);
 }
 
 /** Formats the top-level help, which fits on one screen. */
@@ -54,7 +54,8 @@ export function formatHelpOverview(commands: readonly CommandUsage[]): string {
 /** Formats one line per command, under section titles if the commands belong to several groups. */
 export function formatCommandList(commands: readonly CommandUsage[]): string {
   const all = groupCommands(commands);
-  const parts = all.map(([title, members]) => `${all.length > 1 ? `${title}:\n` : ""}${commandLines(members)}`);
+  const parts =
+    all.length > 1 ? all.map(([title, members]) => `${title}:\n${commandLines(members)}`) : [commandLines(commands)];
   return paragraphs("usage: cctl COMMAND", ...parts, flagLines(globalFlagSpecs));
 }
 
@@ -64,11 +65,12 @@ export function formatCommandHelp(
   subcommands: readonly CommandUsage[],
   { isBrief = false }: { readonly isBrief?: boolean } = {},
 ): string {
-  const { operands, summary, flags, example } = command;
+  const { operands, summary, advice = [], flags, example } = command;
   const more = flags.length === 0 ? "" : " [FLAG…]";
   return paragraphs(
     `usage: cctl ${usageOf(command) + more}`,
     summary,
+    advice.join("\n"),
     flagLines(isBrief ? flags : [...flags, ...globalFlagSpecs]),
     subcommands.length === 0 ? "" : `Subcommands:\n${commandLines(subcommands)}`,
     operands.includes("ADDR") && !isBrief ? ADDR_EXPLANATION : "",

@@ -32,6 +32,10 @@ export const clusterApplyCommand: CctlCommand = {
   words: ["cluster", "apply"],
   operands: "",
   summary: "Create a cluster from its file, or make it match the file again",
+  advice: [
+    "To replace or move a machine, edit the file and pass --replace or --move.",
+    "`cctl cluster replace` and `cctl cluster move` are for clusters without a file.",
+  ],
   example: "cctl cluster apply -f cluster.yaml --dry-run",
   flags: [
     requiredClusterFileFlag,

@@ -31,7 +31,11 @@ import { runChange } from "../shell/change.ts";
 export const clusterReplaceCommand: CctlCommand = {
   words: ["cluster", "replace"],
   operands: "OLD NEW",
-  summary: "Replace the dead node named OLD with the claimed node NEW",
+  summary: "Replace dead node OLD with claimed node NEW (without a cluster file)",
+  advice: [
+    "If a cluster file manages the cluster, put the new machine in the file instead,",
+    "and run `cctl cluster apply -f FILE --replace NAME`.",
+  ],
   example: "cctl cluster replace c2 10.0.0.15 -f c4.yaml --via c1",
   flags: [
     createFileFlagSpec("Read NEW's document from this file (must set join.tokenFrom)"),

@@ -24,7 +24,11 @@ import { addressAfterMove } from "../actions/move-address.ts";
 export const clusterMoveCommand: CctlCommand = {
   words: ["cluster", "move"],
   operands: "ADDR",
-  summary: "Change the address of one node, keeping its data",
+  summary: "Change a node's address, keeping its data (without a cluster file)",
+  advice: [
+    "If a cluster file manages the node, change its address in the file instead,",
+    "and run `cctl cluster apply -f FILE --move NAME`.",
+  ],
   example: "cctl cluster move node1 -f node.yaml --address 10.0.1.5",
   flags: [
     {
