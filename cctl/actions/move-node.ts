@@ -20,6 +20,7 @@ import {
 } from "../shell/follow.ts";
 import { reconnectIntervalMs, reconnectTimeoutMs } from "../client/read-stream.ts";
 import { isOldAddress } from "./move-address.ts";
+import { reportLostContact } from "../shell/lost-contact.ts";
 
 /** A node that cctl does not reach at its new address within this time rolls back. */
 export const DEFAULT_MOVE_TIME_LIMIT = "5m";
@@ -204,6 +205,8 @@ async function waitForMovePending(context: CctlContext, search: MoveSearch): Pro
         fail("unreachable", "the node does not respond at its old or its new address", { cause: atNew.error, hint }),
       );
     }
+    if (!listed.ok)
+      reportLostContact(context, { client: here, kind: "apply", sinceMs: lastContactMs }, reconnectTimeoutMs);
     show(atNew.ok ? formatOperationProgress(operation) : `waiting for ${there.label} to respond`);
     await clock.sleep(reconnectIntervalMs, io.signal);
     if (io.signal.aborted) return end(fail("interrupted", "stopped watching the move", { hint }));

@@ -31,6 +31,10 @@ export async function uploadWithResume(
     const isLost =
       !sent.ok && sent.error.code === "unreachable" && clock.monotonicMs() - lastProgressAtMs <= reconnectTimeoutMs;
     if (isLost) {
+      const wait = `waiting up to ${reconnectTimeoutMs / 60_000} min for it`;
+      context.notify(
+        `lost contact with ${client.label}; ${wait}\n  the node keeps the data it has received; after Ctrl-C, the same command resumes the upload`,
+      );
       show(`waiting for ${client.label} to respond again`);
       await clock.sleep(reconnectIntervalMs, io.signal);
       if (!io.signal.aborted) continue;

@@ -65,7 +65,11 @@ export async function runChange(
   if (flags.has("dry-run") || change.error !== undefined) {
     printData(context, change);
     printIfText(context, change.text);
-    return change.error === undefined ? ok(cctlExitCodes.done) : err(change.error);
+    if (change.error !== undefined) return err(change.error);
+    const { typed } = change;
+    return typed?.given === undefined || typed.given.trim() === typed.word
+      ? ok(cctlExitCodes.done)
+      : err(typed.ifDifferent);
   }
   const agreed = await confirmPlan(context, change);
   return agreed.ok ? printOutcome(context, await change.execute()) : agreed;

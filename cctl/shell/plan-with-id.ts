@@ -1,5 +1,5 @@
 /** Plans a destructive operation whose plan has an ID. The node executes exactly that plan or nothing. */
-import type { AppError } from "../../lib/core/app-error.ts";
+import { type AppError, appError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
@@ -35,7 +35,10 @@ export function describePlanWithId<P extends Plan>(
   const plan = planned.value.json;
   const id = flags.get("plan") ?? plan.confirmation;
   const steps = plan.steps.map(({ title }) => `- ${title}`);
+  const outdated = appError("changed-in-between", `the plan is no longer ${id}, so the node would refuse it`);
   return ok({
+    // A real run gets the node's own refusal.
+    error: flags.has("dry-run") && id !== plan.confirmation ? outdated : undefined,
     text: formatEscapedLines([...head(plan), ...steps, ...plan.consequences, `plan ${plan.confirmation}`]),
     response: planned.value,
     question,
