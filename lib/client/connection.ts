@@ -155,10 +155,7 @@ async function callWhileNodeIsAlive(
   // A short idle timeout reveals a silent node as quickly as probes would.
   if (call.idleTimeoutMs <= 2 * PROBE_TIMEOUT_MS) return response;
   const isGone = await waitUntilNodeIsGone({
-    clock: {
-      monotonicMs: () => performance.now(),
-      sleep: (ms) => delay(ms, undefined, { signal }).catch(() => undefined),
-    },
+    sleep: (ms) => delay(ms, undefined, { signal }).catch(() => undefined),
     signal,
     countReceivedBytes: () => socket.bytesRead,
     onSilence: options.onSilence,

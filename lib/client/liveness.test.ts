@@ -1,24 +1,24 @@
 import { expect, test } from "bun:test";
-import { waitUntilNodeIsGone, PROBE_TIMEOUT_MS } from "./liveness.ts";
+import { createSimulatedTime } from "../../test/cluster-model/time.ts";
+import { waitUntilNodeIsGone } from "./liveness.ts";
 
 /** Watches a request that ends after an hour of simulated time. */
 async function watch(acceptsConnections: (atMs: number) => boolean, receivedBytes = (_atMs: number) => 0) {
+  const time = createSimulatedTime();
   const ended = new AbortController();
-  const seen = { nowMs: 0, probes: 0, silentAtMs: [] as number[] };
-  const sleep = async (ms: number) => void ((seen.nowMs += ms) >= 3_600_000 && ended.abort());
-  const isGone = await waitUntilNodeIsGone({
-    clock: { sleep, monotonicMs: () => seen.nowMs },
+  const seen = { probes: 0, silentAtMs: [] as number[] };
+  void time.sleep(3_600_000).then(() => ended.abort());
+  const watching = waitUntilNodeIsGone({
+    sleep: (ms) => time.sleep(ms, ended.signal),
     signal: ended.signal,
-    countReceivedBytes: () => receivedBytes(seen.nowMs),
-    onSilence: () => seen.silentAtMs.push(seen.nowMs),
+    countReceivedBytes: () => receivedBytes(time.nowMs()),
+    onSilence: () => seen.silentAtMs.push(time.nowMs()),
     async probe() {
       seen.probes += 1;
-      if (acceptsConnections(seen.nowMs)) return true;
-      await sleep(PROBE_TIMEOUT_MS);
-      return false;
+      return acceptsConnections(time.nowMs());
     },
   });
-  return { isGone, ...seen };
+  return { isGone: await time.runUntil(watching), nowMs: time.nowMs(), ...seen };
 }
 
 test("waits for a node that sends nothing but accepts connections", async () => {

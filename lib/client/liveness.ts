@@ -2,7 +2,6 @@
  * Tells a node that works on a long request from one that has gone. TCP keepalive alone misses a hung daemon, a node
  * behind a port forward, and a power loss while request data is unacknowledged.
  */
-import type { Clock } from "../core/ports.ts";
 
 /** Silence is noticed after at most two intervals and one timeout, which must stay below 30 s. */
 const PROBE_INTERVAL_MS = 7_000;
@@ -11,7 +10,8 @@ export const PROBE_TIMEOUT_MS = 15_000;
 export const SILENCE_LIMIT_MS = 120_000;
 
 export interface LivenessWatch {
-  readonly clock: Pick<Clock, "sleep" | "monotonicMs">;
+  /** Returns early when the request ends. */
+  readonly sleep: (ms: number) => Promise<void>;
   /** Is aborted when the request has ended. */
   readonly signal: AbortSignal;
   readonly countReceivedBytes: () => number;
@@ -22,16 +22,18 @@ export interface LivenessWatch {
 
 /** Probes a node while a request receives nothing. Returns true once the node counts as gone, or false if aborted. */
 export async function waitUntilNodeIsGone(watch: LivenessWatch): Promise<boolean> {
-  const { clock, signal, countReceivedBytes, probe, onSilence } = watch;
-  let lastContactMs = clock.monotonicMs();
-  while (clock.monotonicMs() - lastContactMs < SILENCE_LIMIT_MS) {
+  const { sleep, signal, countReceivedBytes, probe, onSilence } = watch;
+  for (let silentMs = 0; silentMs < SILENCE_LIMIT_MS;) {
     const before = countReceivedBytes();
     const hasReceived = (): boolean => countReceivedBytes() > before;
-    await clock.sleep(PROBE_INTERVAL_MS, signal);
+    await sleep(PROBE_INTERVAL_MS);
+    // A probe that is refused at once counts as long as one that times out.
+    const probeTime = sleep(PROBE_TIMEOUT_MS);
     const isAlive = signal.aborted || hasReceived() || (await probe()) || hasReceived();
+    if (!isAlive) await probeTime;
     if (signal.aborted) return false;
-    if (isAlive) lastContactMs = clock.monotonicMs();
-    else onSilence?.();
+    silentMs = isAlive ? 0 : silentMs + PROBE_INTERVAL_MS + PROBE_TIMEOUT_MS;
+    if (!isAlive) onSilence?.();
   }
   return true;
 }
