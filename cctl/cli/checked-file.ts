@@ -20,6 +20,9 @@ interface FileCheck<T> {
   ) => { readonly findings: readonly Finding[]; readonly value: T | undefined };
 }
 
+/** Matches a field whose value was hidden for display. The placeholder ends with the field's own name. */
+const HIDDEN_VALUE = /\b(\w{1,40})"?: ?[^\s,]{0,2048}?<secret:([^>\s]{1,300}\.\1)>/;
+
 /** Reads a file (`-` for standard input) and checks it. Warnings are printed, and errors are returned. */
 export async function readCheckedFile<T>(
   context: Pick<CctlContext, "io" | "files" | "clock">,
@@ -40,6 +43,15 @@ export async function readCheckedFile<T>(
   const plain = unwrapUserData(read.value);
   if (!plain.ok) return refuse([{ severity: "error", path: "", ...plain.error, file }]);
   const text = decodeUserText(plain.value);
+  const hidden = text.split("\n").flatMap((line, at) => {
+    const field = line.includes("<secret:") && !/^\s*#/.test(line) ? HIDDEN_VALUE.exec(line)?.[2] : undefined;
+    return field === undefined ? [] : `${file}:${at + 1}: ${field}`;
+  });
+  if (hidden.length > 0)
+    return fail("document", `${file} has placeholders for hidden values; ${consequence}`, {
+      details: hidden,
+      hint: "replace each <secret:…> with the real value",
+    });
   const { findings, value } = check(text, { file, nowMs });
   if (value === undefined || hasErrors(findings)) return refuse(findings);
   for (const warning of findings) context.io.err(`${formatFinding(warning)}\n`);

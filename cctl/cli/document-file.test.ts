@@ -29,3 +29,12 @@ test("writes out merge keys, which an older node would refuse", async () => {
     value: { text: "role: single\n" },
   });
 });
+
+test("refuses a printed document whose secrets are still hidden", async () => {
+  const host = fakeHost({ nowMs: 0 });
+  host.put("/a.yaml", "role: single\nproxy:\n  http: http://p:3128\n  user: u\n  password: <secret:proxy.password>\n");
+  const context = { files: host.files, clock: host.clock } as unknown as Context;
+  expect(await readValidatedDocument(context, "/a.yaml", "node in service")).toMatchObject({
+    error: { details: ["/a.yaml:5: proxy.password"] },
+  });
+});
