@@ -9,6 +9,8 @@ import type { NodeStateStore } from "../../state/open.ts";
 export interface CurrentNodeDocument {
   readonly stored: StoredDocument;
   readonly document: Document;
+  /** The document as written, with the settings of blocks that are turned off. */
+  readonly raw?: unknown;
 }
 
 /**
@@ -23,7 +25,7 @@ export function createCurrentDocumentReader(state: NodeStateStore): () => Curren
     if (cached !== undefined && cached.stored.sha256 === stored.sha256) return { ...cached, stored };
     // Skip time-dependent checks such as certificate expiry. They matter when a document is applied, not for one that
     // is already running.
-    const { document } = parseDocument(stored.text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
-    return document === undefined ? undefined : (cached = { stored, document });
+    const { document, raw } = parseDocument(stored.text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+    return document === undefined ? undefined : (cached = { stored, document, raw });
   };
 }

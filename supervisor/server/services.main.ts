@@ -30,6 +30,7 @@ import { createResetService } from "../operations/reset-service.ts";
 import { createRestoreUploadReceiver } from "../restore/upload.ts";
 import { CONTAINERD_SOCKET_PATH } from "../../k0s/pods/cri.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
+import { withPausedBackups } from "../space/layout.ts";
 import { createSpaceService } from "../space/service.ts";
 import { createNodeStatusService } from "../status/status.ts";
 import type { ConfigStatus } from "../status/config-status.ts";
@@ -98,7 +99,7 @@ export function createDaemonServices(start: DaemonStart) {
     ? createSpaceService({
         host,
         state,
-        document: () => readKnown()?.document,
+        document: () => withPausedBackups(readKnown()),
         // HTTP/2 is loaded on first use, so that it takes no memory in an idle daemon.
         containerd: async (...call) =>
           (await import("../../lib/host/grpc.ts")).createGrpcClient(CONTAINERD_SOCKET_PATH)(...call),

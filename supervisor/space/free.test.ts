@@ -148,3 +148,10 @@ test("without a readable document, it still measures, and deletes only uploads",
   expect(node.callsOf("find")).toEqual([]);
   expect((await space.deleteData("/var/corium/upgrade", false)).ok).toBe(true);
 });
+
+test("protects the destinations of paused backups", async () => {
+  const { space, fake } = createSpaceTestNode({ text: DOCUMENT.replace("enabled: true", "enabled: false") });
+  for (const path of FILES) fake.put(path, "");
+  for (const path of [REPOSITORY, "/srv/cluster/daily"])
+    expect(await space.deleteData(path, false)).toMatchObject({ error: { code: "in-use" } });
+});

@@ -1,10 +1,22 @@
 /** Finds the directories in which a node's document keeps volumes and backups. */
 import type { Document } from "../../config/document.ts";
+import { getValueAtPath } from "../../config/path.ts";
+import { backupSchema } from "../../config/schema/backup.ts";
 import { DEFAULT_VOLUMES_PATH } from "../../config/schema/volumes.ts";
 import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { DataDirectory, DataLayout } from "./model.ts";
+
+/** A parsed document has no `backup` block while backups are paused, but their destinations still need protection. */
+export function withPausedBackups({
+  document,
+  raw,
+}: { readonly document?: Document | undefined; readonly raw?: unknown } = {}): Document | undefined {
+  if (document === undefined || document.backup !== undefined) return document;
+  const { data } = backupSchema.safeParse(getValueAtPath(raw, ["backup"]));
+  return data === undefined ? document : { ...document, backup: data };
+}
 
 /** The default path always counts, because a worker without the `volumes` block still gets volumes there. */
 export function listDataDirectories(document: Document | undefined): DataLayout {

@@ -5,6 +5,7 @@ import type { GrpcClient, Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { RESERVE_PATH } from "../../supervisor/space/model.ts";
+import { withPausedBackups } from "../../supervisor/space/layout.ts";
 import { createSpaceService } from "../../supervisor/space/service.ts";
 import { createSpaceWatcher } from "../../supervisor/space/watch.ts";
 import { fakeHost } from "./fake-host.ts";
@@ -49,7 +50,7 @@ export function createSpaceTestNode({ text = "role: single\n", varRoot = "/", co
     freeBytes: async () => ok(disk.availableBytes),
   };
   const host: Host = { ...fake, files: { ...fake.files, stat }, large };
-  const { document } = parseDocument(text, { nowMs: 0 });
+  const document = withPausedBackups(parseDocument(text, { nowMs: 0 }));
   if (document === undefined) throw new Error(`invalid document: ${text}`);
   const ports = { host, state: createInMemoryState(), document: () => document };
   return {
