@@ -34,7 +34,23 @@ export interface ChartState {
   readonly leavingSinceMs?: number;
   /** The Helm timeout from the Chart's spec. */
   readonly timeout?: string;
+  /** Set if Helm has not finished an attempt with the values in the Chart's spec. */
+  readonly hasNewValues?: true;
+  /** The chart's location, without the prefix of a pause. */
+  readonly chartName?: string;
+  readonly resourceVersion?: string;
+  readonly pause?: UpgradePause;
 }
+
+/** Records why k0s may start no further upgrade. `updated` and `revision` are those of the status at that time. */
+export interface UpgradePause extends Pick<ChartState, "updated" | "revision"> {
+  readonly cause: string;
+  /** The Helm revision of the attempt that was about to time out. */
+  readonly attempt?: string;
+}
+
+export const PAUSED_CHART_PREFIX = "/upgrade-paused-by-corium/";
+export const PAUSE_ANNOTATION = "corium/upgrade-paused";
 
 export interface HelmRelease {
   readonly name: string;
@@ -102,12 +118,27 @@ function secretsOf(spec: unknown): ReadonlyMap<string, Secret> {
 
 export const hashChartValues = (values: string): string => sha256Of(values.trim());
 
+/** A damaged annotation matches no status, so its pause is lifted. */
+function pauseOf(metadata: unknown): UpgradePause {
+  const pause = parseJson(textAt(valueAt(metadata, ["annotations"]), PAUSE_ANNOTATION));
+  const revision = Number(valueAt(pause, ["revision"]) ?? -1);
+  return {
+    cause: textAt(pause, "cause"),
+    updated: textAt(pause, "updated"),
+    attempt: textAt(pause, "attempt"),
+    revision,
+  };
+}
+
 function chartState(item: Readonly<Record<string, unknown>>): ChartState {
   const { spec, status, metadata } = item;
   const revision = valueAt(status, ["revision"]);
   const error = textAt(status, "error");
   const [wanted, released, timeout] = [releaseAt(spec), releaseAt(status), textAt(spec, "timeout")];
   const leavingSinceMs = Date.parse(textAt(metadata, "deletionTimestamp"));
+  const [chartName, resourceVersion] = [textAt(spec, "chartName"), textAt(metadata, "resourceVersion")];
+  const triedHash = textAt(status, "valuesHash");
+  const wantedHash = sha256Of(textAt(spec, "releaseName") + textAt(spec, "values"));
   return {
     revision: typeof revision === "number" ? revision : 0,
     updated: textAt(status, "updated"),
@@ -117,6 +148,10 @@ function chartState(item: Readonly<Record<string, unknown>>): ChartState {
     ...(released === undefined ? {} : { released }),
     ...(Number.isNaN(leavingSinceMs) ? {} : { leavingSinceMs }),
     ...(timeout === "" ? {} : { timeout }),
+    ...(triedHash !== "" && triedHash !== wantedHash && { hasNewValues: true }),
+    ...(chartName !== "" && { chartName: chartName.replace(PAUSED_CHART_PREFIX, "") }),
+    ...(resourceVersion !== "" && { resourceVersion }),
+    ...(chartName.startsWith(PAUSED_CHART_PREFIX) && { pause: pauseOf(metadata) }),
   };
 }
 

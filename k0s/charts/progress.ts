@@ -1,7 +1,9 @@
 /** Pure logic that decides whether Helm has finished with an add-on after a change. */
 import { parse } from "yaml";
 import { isMap, valueAt } from "../merge.ts";
-import { type ChartState, hashChartValues, type HelmRelease } from "./parse.ts";
+import { type ChartState, hashChartValues, type HelmRelease, PAUSED_CHART_PREFIX } from "./parse.ts";
+import { isOtherChartVersion } from "./model.ts";
+import { helmTimeoutMs } from "./pending.ts";
 import { isChartFileName } from "../../config/chart-files.ts";
 import { secretNameFromPath } from "../../config/secret-files.ts";
 
@@ -28,6 +30,10 @@ function unquoteVersion(text: string): string {
   }
 }
 
+/** k0s pastes the values into a YAML block, which loses the indentation of its first line. */
+const unindent = (text: string): string =>
+  text.replaceAll(new RegExp(`^${/^( *)\S/m.exec(text)?.[1] ?? ""}`, "gm"), "");
+
 /** Returns the charts that a ClusterConfig requests, by name. */
 export function parseConfiguredCharts(config: unknown): ReadonlyMap<string, ConfiguredChartSpec> {
   const charts = valueAt(config, ["spec", "extensions", "helm", "charts"]);
@@ -39,7 +45,7 @@ export function parseConfiguredCharts(config: unknown): ReadonlyMap<string, Conf
       const [timeout, file] = [textOf(chart["timeout"]), textOf(chart["chartname"])];
       const spec: ConfiguredChartSpec = {
         release,
-        values: hashChartValues(textOf(chart["values"])),
+        values: hashChartValues(unindent(textOf(chart["values"]))),
         ...(timeout !== "" && { timeout }),
         ...(isChartFileName(secretNameFromPath(file) ?? "") && { file }),
       };
@@ -55,8 +61,37 @@ const isSameRelease = (a: HelmRelease | undefined, b: HelmRelease | undefined): 
 const isReconciled = ({ wanted, released }: ChartState): boolean => isSameRelease(wanted, released);
 
 /** Returns true if the Chart's spec already reflects the current configuration and not an earlier one. */
-const hasConfiguredSpec = (now: ChartState, configured: ConfiguredChartSpec | undefined): boolean =>
+export const hasConfiguredSpec = (now: ChartState, configured: ConfiguredChartSpec | undefined): boolean =>
   isSameRelease(now.wanted, configured?.release) && now.values === configured?.values;
+
+/** Returns true if the Chart's spec has a version or values that Helm has not released yet. */
+export const isReleaseBehind = ({ wanted, released, hasNewValues }: ChartState): boolean =>
+  hasNewValues === true || isOtherChartVersion(wanted?.version, released?.version);
+
+/** A pause's own error stays in the status until the first attempt after the pause has ended. */
+export const isErrorFromPause = ({ error }: ChartState): boolean => error.includes(PAUSED_CHART_PREFIX);
+
+/** k0s records a new revision only for an upgrade that succeeds. */
+export const hasPausedUpgradeFailed = ({ pause, updated, revision, error }: ChartState): boolean =>
+  pause !== undefined && error !== "" && updated !== pause.updated && revision === pause.revision;
+
+/** Returns why the upgrade to the configured spec failed, if it is paused. Another timeout asks for a new attempt. */
+export function findPausedUpgradeCause(
+  chart: ChartState,
+  configured: ConfiguredChartSpec | undefined,
+): string | undefined {
+  const hasSameTimeout = helmTimeoutMs(chart.timeout) === helmTimeoutMs(configured?.timeout);
+  const isCurrent = hasSameTimeout && hasConfiguredSpec(chart, configured);
+  return isCurrent && hasPausedUpgradeFailed(chart) ? chart.pause?.cause : undefined;
+}
+
+/** Says how to go on after a failed upgrade. */
+export function formatFailedUpgradeHint({ released, pause }: ChartState): string {
+  const revert = `to go back, apply the add-on's previous settings (version ${released?.version})`;
+  return pause === undefined
+    ? `fix the add-on and apply again; ${revert}`
+    : `the upgrade is not retried; ${revert}; to try again, fix the cause and apply a change to the add-on, such as another timeout`;
+}
 
 /**
  * Returns each chart's state from the last snapshot in which k0s did not have the requested configuration yet.
@@ -85,6 +120,9 @@ export function evaluateChartProgress(
   configured?: ConfiguredChartSpec,
 ): ChartProgress {
   if (now === undefined) return { is: "pending" };
+  const cause = findPausedUpgradeCause(now, configured);
+  if (cause !== undefined) return { is: "failing", error: cause };
+  if (isErrorFromPause(now) || hasPausedUpgradeFailed(now)) return { is: "pending" };
   const isStatusUpdated = now.updated !== "" && now.updated !== before?.updated;
   if (now.error !== "") {
     return isStatusUpdated || now.error !== before?.error ? { is: "failing", error: now.error } : { is: "pending" };

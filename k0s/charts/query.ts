@@ -10,8 +10,15 @@ import { describeK0sFailure, k0sServiceName, waitForCondition, type K0sWaitConte
 import { clearAbandonedHelmOperation, unblockChartDeletion, readPendingHelmOperations } from "./repair.ts";
 import { type ChartState, chartObjectRef, isChartDeletionStuck, parseChartStates } from "./parse.ts";
 import { helmTimeoutMs, isBlockedByHelmOperation, isHelmOperationOfChart } from "./pending.ts";
-import { type ConfiguredChartSpec, parseConfiguredCharts, evaluateChartProgress } from "./progress.ts";
+import {
+  type ConfiguredChartSpec,
+  parseConfiguredCharts,
+  evaluateChartProgress,
+  findPausedUpgradeCause,
+  formatFailedUpgradeHint,
+} from "./progress.ts";
 import { findChartRejection, type ChartRejection, formatChartRejection } from "./rejection.ts";
+import { createUpgradeGuard } from "./pause.ts";
 import { readWaitingCauses } from "./read-waiting.ts";
 
 /** How long to wait beyond Helm's own timeout, because Helm may start late and has to undo a failed attempt. */
@@ -118,6 +125,9 @@ function createChartChecker(
   const causes = new Map<string, string>();
   // Helm deletes the objects of a failed attempt, so the causes are kept from before its error arrived.
   const lastCauses = new Map<string, string>();
+  const guardUpgrade = createUpgradeGuard(host);
+  /** A pause that exists from the first poll on may be an earlier one, which k0s is about to end. */
+  const seenUnpaused = new Set<string>();
   const startedMs = host.clock.monotonicMs();
   return async (
     name: string,
@@ -132,9 +142,16 @@ function createChartChecker(
       if (shouldRepair) await clearAbandonedHelmOperation(host, name, now);
       return ok(`${name} is blocked by an earlier upgrade, which is cleared automatically if it was interrupted`);
     }
-    if (shouldRepair && now?.wanted !== undefined)
-      causes.set(name, (await readWaitingCauses(host, now.wanted)).join("; "));
-    const cause = causes.get(name) ?? "";
+    const isPaused = now !== undefined && findPausedUpgradeCause(now, configured.get(name)) !== undefined;
+    if (!isPaused) seenUnpaused.add(name);
+    if ((shouldRepair || isPaused) && now?.wanted !== undefined) {
+      causes.set(name, isPaused ? "" : (await readWaitingCauses(host, now.wanted)).join("; "));
+      // If this fails, the next poll or the add-on watch tries again.
+      const changed = await guardUpgrade(name, now, causes.get(name) ?? "");
+      if (isPaused && changed.ok && changed.value) return ok(`${name} was interrupted and is being retried`);
+    }
+    // Until a paused attempt has ended, the release's objects may be those of its rollback.
+    const cause = (now?.pause?.updated === now?.updated ? now?.pause?.cause : undefined) ?? causes.get(name) ?? "";
     if (cause !== "" && !(failingSince.has(name) && lastCauses.has(name))) lastCauses.set(name, cause);
     const nowMs = host.clock.monotonicMs();
     // The error of an earlier attempt stays in the status while the next one waits for its objects.
@@ -145,9 +162,11 @@ function createChartChecker(
     }
     const since = failingSince.get(name) ?? nowMs;
     failingSince.set(name, since);
-    if (nowMs - since < CHART_ERROR_GRACE_MS) return ok(`${name} is failing (${progress.error})`);
+    const isFinal = (isPaused && seenUnpaused.has(name)) || nowMs - since >= CHART_ERROR_GRACE_MS;
+    if (!isFinal) return ok(`${name} is failing (${progress.error})`);
     const reason = lastCauses.has(name) ? `${lastCauses.get(name)}; helm: ${progress.error}` : progress.error;
-    return fail("chart-failed", `chart ${name} failed: ${reason}`, { hint: CHART_FAILED_HINT });
+    const hint = now?.released === undefined ? CHART_FAILED_HINT : formatFailedUpgradeHint(now);
+    return fail("chart-failed", `chart ${name} failed: ${now?.pause?.cause ?? reason}`, { hint });
   };
 }
 

@@ -22,7 +22,7 @@ import {
 const kubectl = (host: Host, ...args: readonly string[]): Promise<ExecResult> =>
   runK0sCommand(host, ["kubectl", ...args]);
 
-async function patchChart(
+export async function patchChart(
   host: Host,
   name: string,
   change: object,

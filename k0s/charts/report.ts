@@ -1,11 +1,18 @@
 /** Pure logic that builds the status of each add-on for the node's status report. */
 import { type ChartState, isChartDeletionStuck } from "./parse.ts";
 import { isBlockedByHelmOperation } from "./pending.ts";
-import type { ConfiguredChartSpec } from "./progress.ts";
+import {
+  type ConfiguredChartSpec,
+  findPausedUpgradeCause,
+  formatFailedUpgradeHint,
+  hasConfiguredSpec,
+  isErrorFromPause,
+  isReleaseBehind,
+} from "./progress.ts";
 import { type ChartRejection, formatChartRejection } from "./rejection.ts";
 
 /**
- * An add-on's state. `pending`: k0s or Helm has not finished. `failing`: Helm fails and k0s retries. `refused`: k0s
+ * An add-on's state. `pending`: k0s or Helm has not finished. `failing`: Helm has failed. `refused`: k0s
  * cannot create its Chart object, which blocks all add-ons. `leaving`: it was deleted and is being uninstalled.
  */
 export type AddonState = "released" | "pending" | "failing" | "refused" | "leaving";
@@ -51,7 +58,7 @@ function stateOf(
   chart: ChartState | undefined,
   configured: ConfiguredChartSpec | undefined,
   nowMs: number,
-): Pick<AddonReport, "state" | "problem"> {
+): Pick<AddonReport, "state" | "problem" | "paused"> {
   if (chart === undefined) return { state: "pending" };
   const { leavingSinceMs, error, released, wanted } = chart;
   if (leavingSinceMs !== undefined) {
@@ -59,6 +66,14 @@ function stateOf(
     const problem = `the add-on was deleted at ${new Date(leavingSinceMs).toISOString()}, but helm has not been able to uninstall it; see \`cctl logs NODE --unit k0scontroller\``;
     return { state: "leaving", ...(isLate ? { problem } : {}) };
   }
+  const cause = findPausedUpgradeCause(chart, configured);
+  if (cause !== undefined)
+    return {
+      state: "failing",
+      paused: true,
+      problem: `failed to upgrade: ${cause}; ${formatFailedUpgradeHint(chart)}`,
+    };
+  if (isErrorFromPause(chart)) return { state: "pending" };
   if (isBlockedByHelmOperation(chart)) {
     const problem =
       "an earlier upgrade of this add-on has not finished; if it was interrupted, its helm record is cleared automatically";
@@ -70,6 +85,6 @@ function stateOf(
     const problem = `the add-on is installed in namespace ${released.namespace}, and helm cannot move it to ${wanted.namespace}: uninstall it first (kubectl delete chart -n kube-system k0s-addon-chart-${wanted.name}), then restart k0s`;
     return { state: "released", problem };
   }
-  const isSpecCurrent = configured === undefined || configured.release.version === wanted?.version;
-  return { state: isSpecCurrent ? "released" : "pending" };
+  const isSpecCurrent = configured === undefined || hasConfiguredSpec(chart, configured);
+  return { state: isSpecCurrent && !isReleaseBehind(chart) ? "released" : "pending" };
 }

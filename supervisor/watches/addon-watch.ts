@@ -16,6 +16,8 @@ import {
   createWatcher,
   type WatcherDependencies,
 } from "../node/watch-loop.ts";
+import { createUpgradeGuard } from "../../k0s/charts/pause.ts";
+import { isSameJson } from "../../lib/core/canonical-json.ts";
 import { readWaitingCauses } from "../../k0s/charts/read-waiting.ts";
 
 export interface AddonWatchDependencies extends WatcherDependencies<"operations"> {
@@ -44,7 +46,8 @@ const MISSING_FILE_PROBLEM =
 async function addCauses(host: Host, report: AddonReport, spec: ConfiguredChartSpec | undefined): Promise<AddonReport> {
   const file = spec?.file === undefined ? undefined : await host.files.stat(spec.file);
   if (file?.ok === true && file.value === null) return { ...report, problem: MISSING_FILE_PROBLEM };
-  if (spec === undefined || (report.state !== "pending" && report.state !== "failing")) return report;
+  if (spec === undefined || report.paused === true || (report.state !== "pending" && report.state !== "failing"))
+    return report;
   const waitingFor = await readWaitingCauses(host, spec.release);
   if (waitingFor.length === 0) return report;
   const { problem } = report;
@@ -52,9 +55,11 @@ async function addCauses(host: Host, report: AddonReport, spec: ConfiguredChartS
 }
 
 function withoutProblem(report: AddonReport): AddonReport {
-  const { problem: _, ...known } = report;
+  const { problem: _, paused: _paused, ...known } = report;
   return known;
 }
+
+const isFailedUpgrade = ({ state, version }: AddonReport): boolean => state === "failing" && version !== undefined;
 
 export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher {
   const { host, state, isController, emit } = watch;
@@ -66,15 +71,25 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
    */
   let suspects: ReadonlySet<string> = new Set();
   const pendingSinceMs = new Map<string, number>();
+  const guardUpgrade = createUpgradeGuard(host);
+  /** The configuration that `reports` describe. */
+  let reported: ReadonlyMap<string, ConfiguredChartSpec> = new Map();
+  /** An apply that changed an add-on has already given its upgrade time to recover. */
+  const changedByApply = new Set<string>();
 
   const emitEvent = (severity: "info" | "error", message: string): void => {
     recordWatcherEvents(watch, { kind: "addon", severity, message });
   };
 
   const reportChanges = async (found: readonly AddonReport[]): Promise<void> => {
-    const failing = found.filter(({ problem }) => problem !== undefined).map(({ name }) => name);
-    const confirmed = failing.filter((name) => suspects.has(name) || memory.value.includes(name));
-    suspects = new Set(failing);
+    const failing = found.filter(({ problem }) => problem !== undefined);
+    const isCertain = (one: AddonReport) =>
+      one.paused === true || (changedByApply.has(one.name) && isFailedUpgrade(one));
+    const confirmed = failing
+      .filter((one) => isCertain(one) || suspects.has(one.name) || memory.value.includes(one.name))
+      .map(({ name }) => name);
+    suspects = new Set(failing.map(({ name }) => name));
+    changedByApply.clear();
     reports = found.map(({ problem, ...report }) =>
       problem !== undefined && confirmed.includes(report.name) ? { ...report, problem } : report,
     );
@@ -82,8 +97,8 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
       if (problem !== undefined && !memory.value.includes(name)) emitEvent("error", `add-on ${name}: ${problem}`);
     }
     for (const name of memory.value.filter((each) => !confirmed.includes(each))) {
-      const isGone = !found.some((report) => report.name === name);
-      emitEvent("info", `add-on ${name} is ${isGone ? "removed" : "healthy again"}`);
+      const now = found.find((report) => report.name === name)?.state ?? "removed";
+      emitEvent("info", `add-on ${name} is ${now === "released" ? "healthy again" : now}`);
     }
     memory.value = confirmed;
     // Save before the repairs, which may take a long time.
@@ -125,10 +140,23 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
     }
   };
 
+  /** A report on earlier settings says nothing about the current ones, even while the cluster is not queried. */
+  const outdateReports = (configured: typeof reported, isApplying: boolean): void => {
+    reports = reports?.map((report) => {
+      if (isSameJson(reported.get(report.name) ?? null, configured.get(report.name) ?? null)) return report;
+      if (isApplying) changedByApply.add(report.name);
+      return { ...withoutProblem(report), state: "pending" };
+    });
+    reported = configured;
+  };
+
   const poll = async (): Promise<void> => {
-    // A running operation monitors the add-ons that it changes.
-    if (!isController() || state.operations.running()?.phase === "running") return;
+    if (!isController()) return;
     const configured = await readConfiguredCharts(host);
+    const isOperationRunning = state.operations.running()?.phase === "running";
+    outdateReports(configured, isOperationRunning);
+    // A running operation monitors the add-ons that it changes.
+    if (isOperationRunning) return;
     if (configured.size === 0 && reports?.length === 0) return;
     const charts = await pollChartStates(host);
     // k0s is down or starting, which its own health check reports.
@@ -136,8 +164,14 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
     const refused = configured.size === 0 ? undefined : await readChartRejection(host);
     const found = buildAddonReports(charts.value, configured, { refused, nowMs: host.clock.nowMs() });
     const explained: AddonReport[] = [];
-    for (const report of flagOverdue(found, configured))
-      explained.push(await addCauses(host, report, configured.get(report.name)));
+    for (const report of flagOverdue(found, configured)) {
+      const next = await addCauses(host, report, configured.get(report.name));
+      const chart = charts.value.get(report.name);
+      const changed = chart && (await guardUpgrade(report.name, chart, next.waitingFor?.join("; ") ?? ""));
+      if (changed?.ok === false) emit(changed.error.message);
+      const isResumed = next.paused === true && changed?.ok === true && changed.value;
+      explained.push(isResumed ? { ...withoutProblem(next), state: "pending" } : next);
+    }
     await reportChanges(explained);
     for (const [name, chart] of charts.value) await repair(name, chart);
   };
@@ -150,9 +184,9 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
   return {
     ...loop,
     addons: () => reports,
-    // An operation may have fixed the problems that were seen before it.
+    // An operation may have fixed the problems that were seen before it. A failed upgrade stays until the next poll.
     wake() {
-      reports = reports?.map(withoutProblem);
+      reports = reports?.map((report) => (isFailedUpgrade(report) ? report : withoutProblem(report)));
       suspects = new Set();
       loop.wake();
     },
