@@ -11,14 +11,18 @@ export interface TestChartFile {
   readonly addon: Readonly<Record<"name" | "chart" | "version" | "sha256", string>>;
 }
 
-/** Packs version 1.0.0 of a chart with one template. */
-export async function packTestChart(name: string, template: string | Uint8Array): Promise<TestChartFile> {
+/** Packs a chart with one template. */
+export async function packTestChart(
+  name: string,
+  template: string | Uint8Array,
+  version = "1.0.0",
+): Promise<TestChartFile> {
   const archive = new Bun.Archive({
-    [`${name}/Chart.yaml`]: `apiVersion: v2\nname: ${name}\nversion: 1.0.0\n`,
+    [`${name}/Chart.yaml`]: `apiVersion: v2\nname: ${name}\nversion: ${version}\n`,
     [`${name}/templates/all.yaml`]: template,
   });
   const bytes = gzipSync(await archive.bytes());
   const sha256 = sha256Of(bytes);
-  const addon = { name, chart: `./${name}.tgz`, version: "1.0.0", sha256 };
+  const addon = { name, chart: `./${name}.tgz`, version, sha256 };
   return { bytes, addon, pathOnNode: secretFilePath(chartFileName(sha256)) };
 }
