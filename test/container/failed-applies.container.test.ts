@@ -140,6 +140,8 @@ describeRealLife("a power loss during an apply", (step) => {
     for (const { name } of site.file.machines) {
       await eventually(`the API server of ${name}`, () => site.node(name).kubectl(["get", "--raw", "/readyz"]));
     }
+    // After a power loss, k0s resumes its heartbeat only when its old Lease has expired.
+    await eventually("the quorum check to pass", () => site.lab.operator.must([...CLUSTER_APPLY, "--dry-run"]));
     expect(await site.apply()).toMatch(MATCHES);
     await expectNothingPending(site, site.file.machines);
     for (const { name } of site.file.machines) {

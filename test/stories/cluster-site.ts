@@ -47,7 +47,7 @@ function reportAddons({ machine: host, state, services: { status } }: StoryNode)
     memoryPath: "/run/addons.json",
     emit() {},
   });
-  const read = status.recent;
+  const read = status.recent.bind(status);
   const recent: typeof status.recent = async () => {
     if (state.baseline.get()?.document.text.includes("addons") === true) await watcher.round();
     const addons = watcher.addons();
