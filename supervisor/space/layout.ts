@@ -15,7 +15,7 @@ export function withPausedBackups({
 }: { readonly document?: Document | undefined; readonly raw?: unknown } = {}): Document | undefined {
   if (document === undefined || document.backup !== undefined) return document;
   const { data } = backupSchema.safeParse(getValueAtPath(raw, ["backup"]));
-  return data === undefined ? document : { ...document, backup: data };
+  return data === undefined ? document : ({ ...document, backup: data } as Document);
 }
 
 /** The default path always counts, because a worker without the `volumes` block still gets volumes there. */
