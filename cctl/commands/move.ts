@@ -7,8 +7,6 @@ import { parseIp } from "../../config/ip.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatNodeAddress, parseNodeAddress } from "../../lib/core/node-address.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { requireUserConfirmation } from "../shell/confirmation-prompt.ts";
-import { printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../actions/confirm.ts";
@@ -20,6 +18,7 @@ import { readClusterId } from "../nodes/same-cluster.ts";
 import { formatEscapedLines } from "../output/printable.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 import { addressAfterMove } from "../actions/move-address.ts";
+import { runChange } from "../shell/change.ts";
 
 export const clusterMoveCommand: CctlCommand = {
   words: ["cluster", "move"],
