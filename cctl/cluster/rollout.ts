@@ -1,15 +1,15 @@
 /** Plans, confirms and executes one change to the documents of the nodes on the command line, all or nothing. */
 import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, ok, err } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
 import { pendingChangeFailure } from "../actions/confirm.ts";
 import { DEFAULT_ROLLOUT_TIME_LIMIT, type LiveNode, restartsController } from "../engine/model.ts";
 import { type NodeChange, type RollingChangePhase, executeRollingChange } from "../engine/rolling-change.ts";
-import { createRun } from "../engine/run.ts";
+import { createRun, type Run } from "../engine/run.ts";
 import { inspectNode } from "../engine/snapshot.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -47,8 +47,14 @@ export async function readRolloutNode(client: NodeClient): Promise<Result<Config
   const { label } = client;
   const inspected = await inspectNode(client);
   if (!inspected.ok) return inspected;
-  const { status, current, pending } = inspected.value;
+  const { status, current, pending, running } = inspected.value;
   if (!status.bootstrapped || current === undefined) return fail("not-in-service", `${label} is not in service yet`);
+  // The quorum check cannot see a restart that is about to begin.
+  if (running?.kind === "apply") {
+    return fail("busy", `${label} is still applying or rolling back a change`, {
+      hint: `wait for it: cctl operations ${client.name} ${running.id} --follow`,
+    });
+  }
   return pending === undefined ? ok({ label, client, status, ...current }) : pendingChangeFailure(client, pending.id);
 }
 
@@ -98,7 +104,16 @@ export async function confirmAndRollOutToNodes(
     data: listAnswers("planned"),
     question: `Change ${nodes.map(({ status }) => status.hostname).join(", ")}`,
     phases: nodes.length === 0 ? [] : [phase],
-    executors: { "rolling-change": executeRollingChange },
+    executors: { "rolling-change": rollOut },
     finish: async () => ok({ text: nodes.length === 0 ? "" : reminder, data: listAnswers("reconciled") }),
   });
+}
+
+/** A rerun refuses a node with an unconfirmed change, because that change could belong to another command. */
+async function rollOut(run: Run, phase: RollingChangePhase): Promise<Result<void, AppError>> {
+  const result = await executeRollingChange(run, phase);
+  if (result.ok || !hasErrorCode(result.error, "interrupted", "unreachable", "members-silent")) return result;
+  const hint =
+    "run the same command again once all nodes are up and have rolled back; to roll back sooner, run `cctl cancel NODE` for one node at a time";
+  return err({ ...result.error, hint });
 }

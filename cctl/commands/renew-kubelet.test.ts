@@ -36,7 +36,10 @@ async function createSite(controllerClusters: readonly string[], isOlderRelease 
 test("reissues the expired client certificate, and gives the worker a token of its own cluster", async () => {
   const cctl = await createSite(["b", "a"]);
   const { status, out, all } = await cctl("pki renew-kubelet n0 n2");
-  expect([status, out]).toEqual([0, "n2: no renewal needed\nn0: renewed the kubelet certificate\n"]);
+  expect([status, out]).toEqual([
+    0,
+    "n2: no renewal needed\nrenew and restart k0s, one node at a time: n0\nn0: renewed the kubelet certificate\n",
+  ]);
   expect(all).not.toContain("token of");
   expect(nodes[0]?.requests.map(({ body }) => body)).toContain('{"token":"token of a"}');
   expect((await cctl("pki show")).out).toContain("CN=bob");

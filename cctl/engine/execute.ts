@@ -3,7 +3,7 @@ import { type AppError, appError, flattenError, formatError, formatErrorOnOneLin
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import type { NodeFailure } from "./for-each-node.ts";
-import type { Phase, RunNode, LiveNode } from "./model.ts";
+import { type Phase, type RunNode, type LiveNode, formatLabels } from "./model.ts";
 import { isK0sDown } from "./order.ts";
 import { checkAllControllersUp, checkControllerCanStop } from "./quorum.ts";
 import type { ChangeRecord } from "./record.ts";
@@ -55,7 +55,12 @@ export async function executePhases<P extends Phase>(
 
 /** Returns the error of a run that stopped. It ends with what changed on each node, and then with how to go on. */
 export function withChangeRecord(error: AppError, changes: ChangeRecord, fallbackHint?: string): AppError {
-  const { hint = fallbackHint, details, ...rest } = flattenError(error);
+  const isInterrupted = error.code === "interrupted" && !changes.isEmpty();
+  const {
+    hint = isInterrupted ? "run the same command again to continue" : fallbackHint,
+    details,
+    ...rest
+  } = flattenError(error);
   const record = changes.isEmpty() ? ["nothing was changed on any node"] : changes.format();
   return { ...rest, details: [...details, ...record], ...(hint !== undefined && { hint }) };
 }
@@ -78,6 +83,13 @@ export function failuresToResult(
     error: stripNodeNameFromError(node.client?.label ?? node.label, error),
   }));
   if (first === undefined) return ok(undefined);
+  // Ctrl-C is no failure of a node, and leaves nothing to fix. The record says what each node has got.
+  if (failures.every(({ error }) => error.code === "interrupted")) {
+    const started = failures.flatMap(({ node, hasStarted }) => (hasStarted ? node : []));
+    const when =
+      started.length === 0 ? `before the turn of ${first.label}` : `while waiting for ${formatLabels(started)}`;
+    return err(appError("interrupted", `interrupted ${when}; a node finishes what it has started`));
+  }
   return err(
     appError(first.error.code, describe(first.label), {
       cause: first.error,

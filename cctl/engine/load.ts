@@ -24,7 +24,7 @@ export interface SkippedNode {
 
 export interface LoadedNodes<N> {
   readonly nodes: readonly N[];
-  readonly skipped: readonly SkippedNode[];
+  readonly skipped: readonly (SkippedNode & Pick<NodeClient, "name">)[];
 }
 
 /** Returns what `read` finds on each node, in the order of `names`. `read` must change nothing. */
@@ -34,14 +34,19 @@ export async function loadNodes<N extends RunNode>(
   read: (client: NodeClient) => Promise<Known<N>>,
   { skips = [], checkIdentities, ...clientOptions }: LoadOptions = {},
 ): Promise<Result<LoadedNodes<N>, AppError>> {
-  const targets = new Map<string, KnownNode>();
+  const targets = new Map<string, KnownNode & Pick<NodeClient, "name">>();
   const shared = { ...context, store: withNodeListReadOnce(context.store) };
   for (const name of names) {
     const client = await createNodeClient(shared, name);
     if (!client.ok) return client;
     const { pin, label } = client.value;
     if (targets.has(pin.fingerprint)) return fail("usage", `node ${label} is listed twice`);
-    targets.set(pin.fingerprint, { label, fingerprint: pin.fingerprint, addresses: [pin.address] });
+    targets.set(pin.fingerprint, {
+      label,
+      name: client.value.name,
+      fingerprint: pin.fingerprint,
+      addresses: [pin.address],
+    });
   }
   const query: NodeQuery<N> = async (limited, address) => {
     const client = await createNodeClient(limited, address, clientOptions);
@@ -49,7 +54,9 @@ export async function loadNodes<N extends RunNode>(
   };
   const results = await Promise.all(startNodeQueries(shared, [...targets.values()], query));
   const nodes = results.flatMap(({ answer }) => (answer.ok ? [answer.value] : []));
-  const skipped = results.flatMap(({ node, answer }) => (answer.ok ? [] : { node, error: answer.error }));
+  const skipped = results.flatMap(({ node, answer }) =>
+    answer.ok ? [] : { node, name: node.name, error: answer.error },
+  );
   const failed = skipped.find(({ error }) => !skips.includes(error.code));
   if (failed !== undefined) return names.length === 1 ? err(failed.error) : failedCheck(failed);
   const checked = checkIdentities?.(
@@ -89,11 +96,11 @@ async function tryEachNodeAddress<T>(
 export type NodeQuery<T> = (context: CctlContext, address: string) => Promise<Result<T, AppError>>;
 
 /** Starts the query for every node, with limited concurrency and a deadline for each address. */
-export function startNodeQueries<T>(
+export function startNodeQueries<T, N extends KnownNode>(
   context: CctlContext,
-  nodes: readonly KnownNode[],
+  nodes: readonly N[],
   query: NodeQuery<T>,
-): readonly Promise<{ readonly node: KnownNode; readonly answer: Result<T, AppError> }>[] {
+): readonly Promise<{ readonly node: N; readonly answer: Result<T, AppError> }>[] {
   const shared = { ...context, store: withNodeListReadOnce(context.store) };
   const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
   return nodes.map(async (node) => {

@@ -1,11 +1,11 @@
 /** Reaches the cluster through any of its controllers, and checks that etcd can spare one. */
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import type { NodeClient } from "../client/client.ts";
 import { reconnectIntervalMs } from "../client/read-stream.ts";
 import type { LiveNode } from "./model.ts";
-import { isK0sDown } from "./order.ts";
+import { isK0sDown, hasExpiredCertificate } from "./order.ts";
 import type { Run } from "./run.ts";
 import { createProgressLine } from "../shell/follow.ts";
 
@@ -52,7 +52,7 @@ export async function checkControllerCanStop(
   node: LiveNode,
   { retryForMs }: Pick<RetryOptions, "retryForMs"> = {},
 ): Promise<Result<unknown, AppError>> {
-  if (run.hasSoleController || isK0sDown(node)) return ok(undefined);
+  if (run.hasSoleController || isK0sDown(node) || (await isDownWithExpiredCertificate(node))) return ok(undefined);
   const controllers = [node, ...run.controllers.filter(({ label }) => label !== node.label)];
   const check = (client: NodeClient) => client.post("/v1/upgrade/spare", { controller: node.status.hostname });
   const show = createProgressLine(run.context);
@@ -61,6 +61,13 @@ export async function checkControllerCanStop(
     waitsFor: ["members-silent"],
     onWait: ({ message }) => show(`waiting: ${message}`),
   }).finally(() => show(undefined));
+}
+
+/** Such a controller serves nothing and could never pass the check, although only a restart renews its certificates. */
+async function isDownWithExpiredCertificate(node: LiveNode): Promise<boolean> {
+  if (!hasExpiredCertificate(node)) return false;
+  const state = await node.client.get("/v1/upgrade/cluster");
+  return !state.ok && hasErrorCode(state.error, "etcd", "kubernetes");
 }
 
 /** If the node does not respond, nothing is assumed about its k0s, so that no quorum check is skipped. */

@@ -16,7 +16,7 @@ import {
 import { MAX_CONCURRENT_NODES } from "../nodes/many-nodes.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { failuresToResult } from "./execute.ts";
-import { type NodeLoop, forEachNode } from "./for-each-node.ts";
+import { type NodeLoop, forEachNode, type NodeFailure } from "./for-each-node.ts";
 import { type LiveNode, type Phase, restartsController } from "./model.ts";
 import { isOutcomeUnknown } from "./record.ts";
 import { type Run, saveEtags } from "./run.ts";
@@ -65,8 +65,13 @@ export async function executeRollingChange(run: Run, phase: RollingChangePhase):
       return operation;
     },
   });
-  const applied = failuresToResult(failures, (label) => `the change failed on ${label}, so no node keeps it`);
+  const applied = failuresToResult(failures, (label) => describeFailure(label, failures[0]));
   const verified = applied.ok ? await verifyPending(run, phase, pending) : applied;
+  if (run.context.io.signal.aborted && (verified.ok || verified.error.code === "interrupted"))
+    return fail(
+      "interrupted",
+      "interrupted before the change was confirmed; each node that has it rolls back by itself",
+    );
   if (!verified.ok) {
     await rollBackAll(run, phase, pending, uncertain);
     return verified;
@@ -74,6 +79,13 @@ export async function executeRollingChange(run: Run, phase: RollingChangePhase):
   const confirmed = await confirmAll(run, phase, pending);
   const changedInParts = nodes.filter(({ spansTwoPhases }) => spansTwoPhases === true);
   return confirmed.ok ? saveEtags(run, changedInParts) : confirmed;
+}
+
+function describeFailure(label: string, failure: NodeFailure<LiveNode> | undefined): string {
+  if (failure?.hasStarted === false) return `stopped before changing ${label}, so no node keeps the change`;
+  return failure?.error.code === "unreachable"
+    ? `${label} stopped responding, so no node keeps the change`
+    : `the change failed on ${label}, so no node keeps it`;
 }
 
 /**
@@ -130,6 +142,7 @@ async function verifyPending(
   pending: PendingNode[],
 ): Promise<Result<void, AppError>> {
   const proven = (await prove?.()) ?? ok(undefined);
+  if (run.context.io.signal.aborted) return fail("interrupted", "interrupted");
   if (!proven.ok)
     return fail(proven.error.code, "the change failed verification, so no node keeps it", { cause: proven.error });
   const failures = await forEachNode(run, [...pending], {
@@ -146,7 +159,7 @@ async function verifyPending(
       return fail("rolled-back", `the node has already rolled back: ${reason}`);
     },
   });
-  return failuresToResult(failures, (label) => `the change failed on ${label}, so no node keeps it`);
+  return failuresToResult(failures, (label) => describeFailure(label, failures[0]));
 }
 
 const pathOf = <V extends "confirm" | "cancel">({ operation }: PendingNode, verb: V) =>
@@ -170,6 +183,11 @@ async function rollBackAll(
     async work(node, { remaining }) {
       const restarting = restartsController(node) ? uncertain.find(restartsController) : undefined;
       if (restarting !== undefined) return fail("quorum", `${restarting.label} may be restarting`);
+      // The node may be off, or may have rolled back at its start. After Ctrl-C, no request is sent any more.
+      const listed = await listOperations(node.client);
+      if (!listed.ok) return listed;
+      if (listed.value.some((one) => one.id === node.operation && one.phase === "rolled-back"))
+        return ok(run.changes.set(node, subject, "rolled back"));
       run.report(node.label, "rolling back");
       const cancelled = await during(node, remaining, () => node.client.post(pathOf(node, "cancel"), {}));
       if (cancelled.ok) run.changes.set(node, subject, "rolled back");
@@ -201,6 +219,8 @@ async function confirmAll(
     },
   });
   if (failures.length === 0) return ok(undefined);
+  if (run.context.io.signal.aborted)
+    return fail("interrupted", "interrupted while confirming the change; each unconfirmed node rolls back by itself");
   return fail("not-all", "failed to confirm the change on these nodes, so they roll back while the others keep it", {
     details: failures.map(
       ({ node, error }) => `${node.label}: ${stripNodeNameFromError(node.client.label, error).message}`,

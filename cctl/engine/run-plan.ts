@@ -1,7 +1,7 @@
 /** Runs a list of phases as a command, through the command shell. */
-import type { AppError } from "../../lib/core/app-error.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type Result, err } from "../../lib/core/result.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import { type Change, type ChangePlan, runChange } from "../shell/change.ts";
 import { type PhaseExecutors, checkPhases, executePhases, withChangeRecord } from "./execute.ts";
 import type { Phase } from "./model.ts";
@@ -20,7 +20,8 @@ export async function runPlan<P extends Phase>(
   args: Pick<ParsedArguments, "flags">,
   { phases, executors, finish, text, data, question }: PhasedChange<P>,
 ): Promise<Result<number, AppError>> {
-  const checked = await checkPhases(run, phases);
+  const idle = args.flags.has("dry-run") ? checkNodesAreIdle(phases) : ok(undefined);
+  const checked = idle.ok ? await checkPhases(run, phases) : idle;
   return runChange(run.context, args, {
     text,
     ...(checked.ok ? { data } : { error: withChangeRecord(checked.error, run.changes) }),
@@ -32,4 +33,12 @@ export async function runPlan<P extends Phase>(
       return outcome.ok ? outcome : err(withChangeRecord(outcome.error, run.changes, hint));
     },
   });
+}
+
+/** A busy node accepts a dry run, but would refuse the change. */
+function checkNodesAreIdle(phases: readonly Phase[]): Result<void, AppError> {
+  const busy = phases.flatMap(({ nodes }) => nodes).find(({ status }) => status?.operation !== undefined);
+  if (busy?.status?.operation === undefined) return ok(undefined);
+  const { id, kind } = busy.status.operation;
+  return fail("busy", `${busy.label} would refuse the change until its ${kind} operation ${id} has ended`);
 }

@@ -3,14 +3,14 @@
  * every controller, and only then restarts k0s on one at a time, the leader last. ADR 0402 gives the reasons.
  */
 import type { ApplyAnswer } from "../../api/wire.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { waitForApplyPendingOrDone } from "../actions/confirm.ts";
 import { sendConfirmWithProgress, sendWriteWithProgress } from "../shell/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { failuresToResult } from "./execute.ts";
-import { forEachNode } from "./for-each-node.ts";
+import { forEachNode, type NodeFailure } from "./for-each-node.ts";
 import { type Phase, restartsController } from "./model.ts";
 import type { NodeChange } from "./rolling-change.ts";
 import { isOutcomeUnknown } from "./record.ts";
@@ -108,6 +108,7 @@ async function rollBackStaged(run: Run, { subject = "" }: SharedChangePhase, sta
     continuesAfterFailure: true,
     keepsK0sRunning: true,
     async work(node) {
+      if (run.context.io.signal.aborted) return ok(undefined);
       const cancelled = await node.client.post(pathOf(node, "cancel"), {});
       const state = cancelled.ok
         ? "rolled back; k0s was not restarted"
@@ -127,15 +128,20 @@ async function restartAll(
   const waiting = new Set(staged);
   // If the cluster rejects a manifest or chart, the leader still has the same document as the others.
   let rejection: AppError | undefined;
+  const disconnected = new Set<StagedNode>();
   const failures = await forEachNode(run, staged, {
     last: "leader",
     async work(node, { context, remaining }) {
       const { client, operation } = node;
       waiting.delete(node);
       run.report(node.label, restartsController(node) ? "restarting k0s" : "applying the change");
-      const confirm = () => client.post(pathOf(node, remaining.length === 0 ? "confirm?last=true" : "confirm"), {});
+      const confirm = async () => {
+        const response = await client.post(pathOf(node, remaining.length === 0 ? "confirm?last=true" : "confirm"), {});
+        if (isOutcomeUnknown(response)) disconnected.add(node);
+        return response;
+      };
       const confirmed = await sendConfirmWithProgress(context, client, operation, confirm);
-      const unknown = "unknown; check later with cctl operations";
+      const unknown = "unknown; the node either finishes the change or rolls it back by itself";
       run.changes.set(node, subject, confirmed.ok ? "applied" : (NODE_STATE_BY_ERROR[confirmed.error.code] ?? unknown));
       if (confirmed.ok)
         return ok(onApplied?.(node, confirmed.value ?? { ...node.plan, status: "reconciled", operation }));
@@ -152,15 +158,25 @@ async function restartAll(
   }
   await rollBackStaged(run, phase, [...waiting]);
   const isSplit = run.controllers.length > waiting.size + Number(failure.hasStarted);
-  const fix = failure.hasStarted ? "fix the file" : "fix the cause";
+  const [problem, fix] = explainFailedRestart(failure, disconnected.has(failure.node));
   return failuresToResult(
     failures,
-    (label) =>
-      failure.hasStarted
-        ? `${label} did not come back up with the change; the remaining controllers were not restarted`
-        : `stopped before restarting k0s on ${label}`,
+    () => `${problem}; the remaining controllers were not restarted`,
     isSplit
-      ? `the controllers now differ, so the cluster's settings depend on which one is the leader; ${fix} and apply it to all controllers again, or apply the previous settings to all of them`
-      : `${fix} and apply it to all controllers again`,
+      ? `the controllers now differ, so the cluster's settings depend on which one is the leader; ${fix}, then run the same command again, or apply the previous settings to all of them`
+      : `${fix}, then run the same command again`,
   );
+}
+
+/** Blames the file only if the node has tried the change to its end. One that loses power rolls back as well. */
+function explainFailedRestart(
+  { node: { label }, error, hasStarted }: NodeFailure<StagedNode>,
+  wasDisconnected: boolean,
+): readonly [problem: string, fix: string] {
+  if (!hasStarted) return [`stopped before restarting k0s on ${label}`, "fix the cause"];
+  if (error.code === "unreachable") return [`${label} stopped responding`, `check that ${label} is powered on`];
+  if (!hasErrorCode(error, "rolled-back", "stuck")) return [`the change stopped at ${label}`, "fix the cause"];
+  return wasDisconnected
+    ? [`the connection to ${label} broke, and it did not keep the change`, `check ${label} with \`cctl status\``]
+    : [`${label} did not come back up with the change`, "fix the file"];
 }

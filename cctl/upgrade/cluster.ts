@@ -137,6 +137,7 @@ export async function removeUpgradeCordons(run: Run, nodes: readonly UpgradeNode
       client.post("/v1/lifecycle/cordon?undo=true", { node: name }),
     );
     if (!uncordoned.ok) return uncordoned;
+    run.changes.set({ label }, "", "uncordoned");
     run.report(label, "uncordoned");
   }
   return ok(undefined);

@@ -7,11 +7,11 @@ import { printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import {
-  type IdentityCheck,
   hasYamlExtension,
   notEnrolledError,
   requireRightMachines,
   selectNodes,
+  type SelectedNodes,
 } from "../nodes/cluster-nodes.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes, clusterFileFlag, globalFlagSpecs } from "../cli/context.ts";
 import { readParallelFlag } from "../engine/parallel.ts";
@@ -86,7 +86,7 @@ async function upgrade(context: CctlContext, given: ParsedArguments): Promise<Re
     positionals: positionals.slice(0, positionals.length - bundle.length),
   });
   if (!selected.ok) return selected;
-  const { nodes, notEnrolled, checkIdentities } = selected.value;
+  const { nodes, notEnrolled } = selected.value;
   const args = { ...given, positionals: [...nodes, ...bundle] };
   const missing = notEnrolled && notEnrolledError(notEnrolled.names, notEnrolled.path);
   if (flags.has("status")) {
@@ -97,17 +97,17 @@ async function upgrade(context: CctlContext, given: ParsedArguments): Promise<Re
     const hint = `${missing.hint}; or list the nodes to upgrade instead of the file`;
     return err({ ...missing, message: `${missing.message}; no node was changed`, hint });
   }
-  return changeRelease(context, args, flags.has("kernel-args") ? "kernelArgs" : "apply", checkIdentities);
+  return changeRelease(context, args, flags.has("kernel-args") ? "kernelArgs" : "apply", selected.value);
 }
 
 async function changeRelease(
   context: CctlContext,
   args: ParsedArguments,
   way: UpgradeCommandOptions["way"],
-  checkIdentities?: IdentityCheck,
+  selected: SelectedNodes = { nodes: args.positionals },
 ): Promise<Result<number, AppError>> {
   const options = parseUpgradeOptions(args, way);
-  const result = options.ok ? await runUpgradeRollout(context, { ...options.value, checkIdentities }) : options;
+  const result = options.ok ? await runUpgradeRollout(context, options.value, selected) : options;
   return result.ok ? ok(cctlExitCodes.done) : result;
 }
 

@@ -1,7 +1,7 @@
 /** The options of `cctl upgrade` and `cctl rollback`, and the state and outcome of each node. */
 import type { StageUpgradeBody, TrialBootBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
-import type { IdentityCheck } from "../nodes/cluster-nodes.ts";
 import type { LiveNode } from "../engine/model.ts";
+import type { ChangeRecord } from "../engine/record.ts";
 
 export const TRIAL_BOOT_ROUTES = {
   apply: "/v1/upgrade/apply",
@@ -12,8 +12,6 @@ export const TRIAL_BOOT_ROUTES = {
 export interface UpgradeCommandOptions {
   readonly way: keyof typeof TRIAL_BOOT_ROUTES;
   readonly addresses: readonly string[];
-  /** Present if the addresses come from a cluster file. */
-  readonly checkIdentities?: IdentityCheck | undefined;
   /** Additional controllers through which the cluster is reached. They are not upgraded themselves. */
   readonly via: readonly string[];
   /** The bundle's file path or URL. Absent if the release is already in the other slot. */
@@ -53,6 +51,7 @@ export type NodeUpgradeOutcome = "unchanged" | "untouched" | "staged" | "good" |
 export interface RolloutProgress {
   nodes: readonly CheckedUpgradeNode[];
   readonly outcomes: Map<string, NodeUpgradeOutcome>;
+  readonly changes: ChangeRecord;
   /** True if this command may hold the Lease or have cordoned a node. */
   hasHold: boolean;
 }

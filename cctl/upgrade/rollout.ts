@@ -30,39 +30,52 @@ import { type BundleSelector, openBundleSelector } from "./select-bundle.ts";
 import { upgradeOutcomeFromError } from "./upgrade-node.ts";
 import { loadNodes } from "../engine/load.ts";
 import { confirmPlan } from "../shell/change.ts";
+import { needsRunReport, printRunReport } from "../engine/report.ts";
+import type { SelectedNodes } from "../nodes/cluster-nodes.ts";
+import { toErrorJson } from "../shell/print-failure.ts";
 
 export async function runUpgradeRollout(
   context: CctlContext,
   options: UpgradeCommandOptions,
+  selected: SelectedNodes,
 ): Promise<Result<void, AppError>> {
-  const progress: RolloutProgress = { nodes: [], outcomes: new Map(), hasHold: false };
-  const result = await executeRollout(context, options, progress);
+  const changes = createChangeRecord();
+  const progress: RolloutProgress = { nodes: [], outcomes: new Map(), changes, hasHold: false };
+  const executed = await executeRollout(context, options, selected, progress);
   const rows = progress.nodes.map(({ label, plan }) => ({
     node: label,
     outcome: progress.outcomes.get(label) ?? "untouched",
     plan,
   }));
-  if (context.output !== "text" && rows.length > 0) printJsonOrYaml(context, rows);
-  if (
-    result.ok ||
-    rows.length === 1 ||
-    rows.every(({ outcome }) => outcome === "untouched" || outcome === "unchanged")
-  ) {
-    return result;
-  }
   const labels = {
     ...OUTCOME_LABELS,
     ...(options.way === "kernelArgs" && { back: "failed and rolled back to its previous kernel arguments" }),
   };
+  const touched = rows.filter(({ outcome }) => outcome !== "untouched" && outcome !== "unchanged");
+  for (const { node, outcome } of touched) changes.set({ label: node }, "upgrade:", labels[outcome]);
+  const isPartial = !executed.ok && rows.length > 1 && touched.length > 0;
+  const result = isPartial ? partialFailure(executed.error, options, rows, labels) : executed;
+  if (needsRunReport(context, selected)) {
+    const status = options.isDryRun && rows.some(({ plan }) => plan !== undefined) ? "planned" : undefined;
+    await printRunReport(context, selected, { result, status, changes, fields: { nodes: rows } });
+  } else if (context.output !== "text" && rows.length > 0) printJsonOrYaml(context, rows);
+  // A node's refusal must not follow the list as a second document.
+  return result.ok || context.output === "text" ? result : err(toErrorJson(result.error));
+}
+
+function partialFailure(
+  cause: AppError,
+  options: UpgradeCommandOptions,
+  rows: readonly { readonly node: string; readonly outcome: NodeUpgradeOutcome }[],
+  labels: typeof OUTCOME_LABELS,
+): Result<never, AppError> {
   const record = createChangeRecord();
   for (const { node, outcome } of rows) record.set({ label: node }, "", labels[outcome]);
   const details = record.format({ keepsOrder: true });
   const hasRolledBack = rows.some(({ outcome }) => outcome === "back");
   const nextStep = hasRolledBack ? describeRetry(options) : "run the same command again to resume";
   const hint = `${nextStep}; finished nodes are skipped`;
-  return err(
-    appError(result.error.code, "the upgrade stopped before it finished", { cause: result.error, details, hint }),
-  );
+  return err(appError(cause.code, "the upgrade stopped before it finished", { cause, details, hint }));
 }
 
 /** A node that rolled back accepts the same release again only from a bundle, and only with --retry-failed. */
@@ -91,12 +104,12 @@ const OUTCOME_LABELS: Readonly<Record<NodeUpgradeOutcome, string>> = {
 async function executeRollout(
   context: CctlContext,
   options: UpgradeCommandOptions,
+  { checkIdentities }: SelectedNodes,
   progress: RolloutProgress,
 ): Promise<Result<void, AppError>> {
   const selector = options.bundle === undefined ? ok(undefined) : await openBundleSelector(context, options.bundle);
   if (!selector.ok) return selector;
-  const { addresses, checkIdentities } = options;
-  const loaded = await loadNodes(context, addresses, readUpgradeNode, { isUpgrading: true, checkIdentities });
+  const loaded = await loadNodes(context, options.addresses, readUpgradeNode, { isUpgrading: true, checkIdentities });
   if (!loaded.ok) return loaded;
   progress.nodes = loaded.value.nodes;
   const via = await loadNodes(context, options.via, readUpgradeNode, { isUpgrading: true });
@@ -109,6 +122,7 @@ async function executeRollout(
   if (!found.ok) return waited.ok ? found : waited;
   const cluster = found.value;
   const run = createRun(context, cluster?.controllers ?? [], {
+    changes: progress.changes,
     leader: cluster?.first.controlPlane.leader,
     report: (label, activity) => printNodeMessage(context, { label }, activity),
   });

@@ -238,7 +238,7 @@ describe("cluster shutdown with volumes", () => {
       if (path === "/v1/lifecycle/shutdown") old.close();
       return path.includes("volumes")
         ? { status: 404, body: { error: "there is no such route" } }
-        : { body: { hostname: "old", role: "worker", cluster: "shop" } };
+        : { body: { hostname: "old", role: "worker", cluster: "shop", health: { checks: [] }, config: {} } };
     });
     await cctl(`trust ${old.address} --fingerprint ${old.fingerprint} --name old`);
     writeClusterFile({ more: `  - { name: old, role: worker, address: "${old.address}" }\n` });

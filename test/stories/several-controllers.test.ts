@@ -211,7 +211,7 @@ describe("cctl apply N1 N2 N3", () => {
     expect(result.err).toContain(line(0, "applied"));
     expect(result.err).toContain(line(2, "failed and was rolled back"));
     expect(result.err).toContain(line(1, "rolled back; k0s was not restarted"));
-    expect(result.err).toContain("fix the file and apply it to all controllers again");
+    expect(result.err).toContain("fix the file, then run the same command again");
     expect(phases()).toEqual(["succeeded", "cancelled", "rolled-back"]);
 
     const status = await cctl("status n1 n2 n3 --check");

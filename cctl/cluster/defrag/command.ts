@@ -9,8 +9,7 @@ import {
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
-import type { CctlCommand, CctlContext } from "../../cli/context.ts";
-import { requiredClusterFileFlag } from "../../cli/required-cluster-file.ts";
+import { type CctlCommand, type CctlContext, clusterFileFlag } from "../../cli/context.ts";
 import { failuresToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import { type Run, createRun, followAndRecord } from "../../engine/run.ts";
@@ -18,39 +17,66 @@ import { type DefragPhase, type EtcdNode, planDefrag } from "./plan.ts";
 import { surveyEtcdNodes } from "./survey.ts";
 import { runPlan } from "../../engine/run-plan.ts";
 import { formatLines, printProgress } from "../../engine/progress.ts";
-import { selectNodes } from "../../nodes/cluster-nodes.ts";
+import { selectNodes, type SelectedNodes } from "../../nodes/cluster-nodes.ts";
+import { needsRunReport, printRunReport } from "../../engine/report.ts";
+import { type ChangeRecord, createChangeRecord } from "../../engine/record.ts";
+import { printJsonOrYaml } from "../../shell/print-response.ts";
 
 export const clusterDefragCommand: CctlCommand = {
   words: ["cluster", "defrag"],
   operands: "[ADDR…]",
   summary: "Compact and defragment etcd, and clear its NOSPACE alarm",
   example: "cctl cluster defrag c1 c2 c3",
-  flags: [requiredClusterFileFlag, { name: "dry-run", help: "Show the plan without executing it" }],
+  flags: [clusterFileFlag, { name: "dry-run", help: "Show the plan without executing it" }],
   run: defragmentCluster,
 };
 
 interface MemberReport {
   readonly name: string;
   readonly before: DatastoreAnswer;
-  readonly after: DatastoreAnswer;
+  /** Absent unless the defragmentation has succeeded. */
+  readonly after?: DatastoreAnswer;
+}
+
+interface DefragProgress {
+  readonly changes: ChangeRecord;
+  members: readonly MemberReport[];
 }
 
 async function defragmentCluster(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const selected = await selectNodes(context, args);
-  const surveyed = selected.ok ? await surveyEtcdNodes(context, selected.value) : selected;
+  if (!selected.ok) return selected;
+  const progress: DefragProgress = { changes: createChangeRecord(), members: [] };
+  const result = await planAndDefragment(context, args, selected.value, progress);
+  const { changes, members } = progress;
+  const status = args.flags.has("dry-run") ? "planned" : undefined;
+  if (needsRunReport(context, selected.value))
+    await printRunReport(context, selected.value, { result, status, changes, fields: { members } });
+  else if (result.ok && context.output !== "text") printJsonOrYaml(context, { members });
+  return result;
+}
+
+async function planAndDefragment(
+  context: CctlContext,
+  args: ParsedArguments,
+  selected: SelectedNodes,
+  progress: DefragProgress,
+): Promise<Result<number, AppError>> {
+  const surveyed = await surveyEtcdNodes(context, selected);
   const phase = surveyed.ok ? planDefrag(surveyed.value) : surveyed;
   if (!phase.ok) return phase;
   const { nodes, steps } = phase.value;
   const note = "a controller's Kubernetes API pauses during its turn; pods keep running, and no object is deleted";
-  return runPlan(createRun(context, nodes), args, {
+  progress.members = nodes.map(({ member }) => ({ name: member.name, before: member.datastore }));
+  return runPlan(createRun(context, nodes, { changes: progress.changes }), args, {
     text: formatLines([...steps.map((step, at) => `${at + 1}. ${step}`), note]),
-    data: { members: nodes.map(({ member }) => ({ name: member.name, before: member.datastore })) },
     question: "Defragment etcd",
     phases: [phase.value],
     executors: { defrag: defragmentInTurn },
     async finish() {
       const members = await verifyMembers(context, nodes);
-      return members.ok ? ok({ text: "", data: { members: members.value } }) : members;
+      if (members.ok) progress.members = members.value;
+      return members.ok ? ok({ text: "" }) : members;
     },
   });
 }
@@ -74,7 +100,7 @@ async function verifyMembers(
   nodes: readonly EtcdNode[],
 ): Promise<Result<readonly MemberReport[], AppError>> {
   const command = `cctl cluster defrag ${nodes.map(({ client }) => client.name).join(" ")}`;
-  const reports: MemberReport[] = [];
+  const reports: Required<MemberReport>[] = [];
   for (const { label, client, member } of nodes) {
     const response = await client.get("/v1/etcd");
     if (!response.ok) return response;

@@ -18,13 +18,14 @@ import { formatLabels } from "../../engine/model.ts";
 import { createRun } from "../../engine/run.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import { withNodeListReadOnce } from "../../store/store.ts";
-import type { RunningMachine, ShutdownRun } from "./model.ts";
-import { SHUTDOWN_OUTCOME_LABELS, formatShutdownPlan } from "./output.ts";
+import type { RunningMachine, ShutdownRun, ShutdownPlan, SurveyedMachine } from "./model.ts";
+import { SHUTDOWN_OUTCOME_LABELS, formatShutdownPlan, getOutcome, listReportedMachines } from "./output.ts";
 import { isShuttingDown, listPowerOffGroups } from "./plan.ts";
-import { type ShutdownSurvey, surveyAndPlanShutdown } from "./survey.ts";
+import { surveyAndPlanShutdown } from "./survey.ts";
 import { releaseClusterVolumes } from "./volumes.ts";
 import { formatLines, printProgress } from "../../engine/progress.ts";
 import { confirmPlan } from "../../shell/change.ts";
+import { buildRunReport } from "../../engine/report.ts";
 
 export const clusterShutdownCommand: CctlCommand = {
   words: ["cluster", "shutdown"],
@@ -46,51 +47,71 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
   const run = createShutdownRun(context);
   const survey = await surveyAndPlanShutdown(run.context, file.value);
   if (!survey.ok) return survey;
+  const isDryRun = flags.has("dry-run");
   const { machines, plan } = survey.value;
+  const ended = plan.ok ? await confirmAndShutDown(run, file.value, { machines, plan: plan.value, isDryRun }) : plan;
+  const isPlanned = isDryRun && plan.ok && plan.value.phases.length > 0;
+  const result = ended.ok && !isPlanned ? checkAllWereReached(machines, notEnrolled, path.value) : ended;
+  if (context.output !== "text") {
+    const report = buildRunReport({
+      ...(result.ok ? isDryRun && { status: "planned" } : { error: result.error }),
+      changes: run.changes,
+      machines: listReportedMachines(run, survey.value),
+    });
+    printJsonOrYaml(context, { ...report, cluster: file.value.clusterName, warnings: run.warnings });
+  }
+  return result.ok ? ok(cctlExitCodes.done) : result;
+}
+
+interface PlannedShutdown {
+  readonly machines: readonly SurveyedMachine[];
+  readonly plan: ShutdownPlan;
+  readonly isDryRun: boolean;
+}
+
+async function confirmAndShutDown(
+  run: ShutdownRun,
+  file: ClusterFileNodes,
+  { machines, plan, isDryRun }: PlannedShutdown,
+): Promise<Result<void, AppError>> {
   const groups = listPowerOffGroups(plan);
   const lostTunnels = groups
     .flat()
     .flatMap(({ client, status }) => describeTunnelLoss("shutdown", client, status) ?? []);
   for (const warning of [...plan.warnings, ...lostTunnels]) run.warn(warning);
 
-  const isDryRun = flags.has("dry-run");
   const count = groups.flat().length;
-  const question = `Shut down ${count} ${count === 1 ? "machine" : "machines"} of cluster ${file.value.clusterName}`;
+  const question = `Shut down ${count} ${count === 1 ? "machine" : "machines"} of cluster ${file.clusterName}`;
   const shouldExecute = !isDryRun && count > 0;
-  const text = formatLines(formatShutdownPlan(file.value.clusterName, survey.value));
-  const agreed = await confirmPlan(context, { text, question: shouldExecute ? question : undefined });
-  const result = agreed.ok && shouldExecute ? await executeShutdown(run, file.value, survey.value) : agreed;
-  const rows = machines.map((machine) => {
-    const step = groups.findIndex((members) => members.some(({ name }) => name === machine.name)) + 1;
-    return {
-      name: machine.name,
-      address: machine.address,
-      outcome: machine.state === "running" ? (run.outcomes.get(machine.name) ?? "untouched") : machine.state,
-      ...(step > 0 && { step }),
-      ...(machine.state === "unreachable" && { reason: machine.reason }),
-    };
+  const text = formatLines(formatShutdownPlan(file.clusterName, machines, plan));
+  const agreed = await confirmPlan(run.context, { text, question: shouldExecute ? question : undefined });
+  const result = agreed.ok && shouldExecute ? await executeShutdown(run, file, plan) : agreed;
+  if (run.outcomes.size === 0) return result;
+  for (const [label, outcome] of run.outcomes) run.changes.set({ label }, "", SHUTDOWN_OUTCOME_LABELS[outcome]);
+  if (result.ok) return ok(printProgress(run.context, POWER_OFF_CAVEAT));
+  for (const machine of machines) run.changes.set(machine, "", SHUTDOWN_OUTCOME_LABELS[getOutcome(run, machine)]);
+  const details = run.changes.format();
+  // The message lists every machine, but the record holds only changes.
+  for (const machine of machines) if (!run.outcomes.has(machine.name)) run.changes.set(machine, "", undefined);
+  return fail(result.error.code, "the shutdown stopped before it finished", {
+    cause: result.error,
+    details,
+    hint: "run the same command again to continue; machines that are off are skipped",
   });
-  if (context.output !== "text")
-    printJsonOrYaml(context, { cluster: file.value.clusterName, machines: rows, warnings: run.warnings });
+}
 
-  if (!result.ok) {
-    if (run.outcomes.size === 0) return result;
-    for (const { name, outcome } of rows) run.changes.set({ label: name }, "", SHUTDOWN_OUTCOME_LABELS[outcome]);
-    return fail(result.error.code, "the shutdown stopped before it finished", {
-      cause: result.error,
-      details: run.changes.format(),
-      hint: "run the same command again to continue; machines that are off are skipped",
-    });
-  }
-  if (run.outcomes.size > 0) printProgress(run.context, POWER_OFF_CAVEAT);
-  if (isDryRun) return ok(cctlExitCodes.done);
+function checkAllWereReached(
+  machines: readonly SurveyedMachine[],
+  notEnrolled: readonly string[],
+  path: string,
+): Result<void, AppError> {
   if (notEnrolled.length > 0)
     return fail("not-enrolled", "not every machine was shut down", {
-      cause: notEnrolledError(notEnrolled, path.value),
+      cause: notEnrolledError(notEnrolled, path),
     });
   // From here a machine that is off looks like one behind a broken network, and a script may cut the power next.
   const unreachable = machines.flatMap(({ name, state }) => (state === "unreachable" ? name : []));
-  if (unreachable.length === 0) return ok(cctlExitCodes.done);
+  if (unreachable.length === 0) return ok(undefined);
   return fail("unreachable", `the shutdown request could not be sent to ${unreachable.join(", ")}`, {
     hint: "a machine that does not respond is either off already or cut off from this computer; check before you cut the power",
   });
@@ -112,7 +133,7 @@ function createShutdownRun(context: CctlContext): ShutdownRun {
 async function executeShutdown(
   run: ShutdownRun,
   file: ClusterFileNodes,
-  { plan }: ShutdownSurvey,
+  plan: ShutdownPlan,
 ): Promise<Result<void, AppError>> {
   const { context } = run;
   const names = new Set(plan.phases.flatMap(({ nodes }) => nodes.map(({ name }) => name)));
@@ -121,6 +142,7 @@ async function executeShutdown(
     const machines = file.machines.filter(({ machine }) => names.has(machine.name));
     const again = await surveyAndPlanShutdown(context, { ...file, machines });
     if (!again.ok) return again;
+    if (!again.value.plan.ok) return again.value.plan;
   }
   return executePhases(run, plan.phases, {
     "release-volumes": (_run, { nodes }) => releaseClusterVolumes(run, nodes),

@@ -17,7 +17,7 @@ const STATUS_TIMEOUT_MS = 90_000;
 
 export interface ShutdownSurvey {
   readonly machines: readonly SurveyedMachine[];
-  readonly plan: ShutdownPlan;
+  readonly plan: Result<ShutdownPlan, AppError>;
 }
 
 export async function surveyAndPlanShutdown(
@@ -37,8 +37,7 @@ export async function surveyAndPlanShutdown(
   const running = machines.filter((machine) => machine.state === "running");
   const cluster = await readClusterStateInTime(context, running.filter(isClusterController));
   if (context.io.signal.aborted) return fail("interrupted", "interrupted; nothing was shut down");
-  const plan = planClusterShutdown(file.clusterName, machines, cluster);
-  return plan.ok ? ok({ machines, plan: plan.value }) : plan;
+  return ok({ machines, plan: planClusterShutdown(file.clusterName, machines, cluster) });
 }
 
 /** Queries all controllers at once and with a deadline, because without a quorum each of them hangs. */
