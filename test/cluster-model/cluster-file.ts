@@ -17,6 +17,8 @@ export interface ClusterFile {
   readonly hasMesh: boolean;
   readonly hasVip: boolean;
   entries: Entry[];
+  /** The version of the file's add-on, if it has one. */
+  addonVersion?: string;
   /** How often each setting has been edited. */
   readonly revisions: Record<(typeof SETTINGS)[number], number>;
 }
@@ -50,9 +52,11 @@ function renderSettings({
 export function writeClusterFile({ operator }: Site, file: ClusterFile): void {
   const { servers, subjectAltNames, registries, manifests, patch, node } = renderSettings(file);
   const ha = { enabled: true, virtualIP: "10.0.0.50/24" };
+  const repository = { name: "depot", url: "https://charts.example.net" };
+  const addons = [{ name: "web", chart: "depot/web", version: file.addonVersion, namespace: "web", repository }];
   const content = {
     all: { cluster: { name: "shop", endpoint: "10.0.0.50", subjectAltNames }, time: { servers }, registries },
-    controllers: { manifests, k0s: { patch }, ...(file.hasVip && { ha }) },
+    controllers: { manifests, k0s: { patch }, ...(file.hasVip && { ha }), ...(file.addonVersion && { addons }) },
     workers: { node },
     ...(file.hasMesh && { mesh: { network: "10.9.0.0/23" } }),
     machines: file.entries.map(({ machine, role }) => ({ name: machine.name, role, address: machine.host })),

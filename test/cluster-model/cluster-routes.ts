@@ -18,7 +18,7 @@ import {
   watchQuorum,
   work,
 } from "./cluster.ts";
-import { noteOutcome, noteRequest, startReset } from "./operations.ts";
+import { noteOutcome, noteRequest, startReset, startOperation } from "./operations.ts";
 import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
 
 const HEARTBEAT_WATCH_MS = 45_000;
@@ -38,12 +38,13 @@ const namesOf = (machines: Iterable<Machine>): string[] => [...machines].map(({ 
 export const getCluster = ({ cluster }: ModelRequest): Reply =>
   reply<UpgradeClusterAnswer>({
     controlPlane: { members: namesOf(cluster.etcd), leader: [...cluster.etcd].find(isK0sUp)?.name ?? "" },
-    nodes: [...cluster.nodes].map(([name, { machine, isCordoned }]) => ({
+    nodes: [...cluster.nodes].map(([name, { machine, cordon }]) => ({
       name,
       ready: isNodeReady(cluster, machine),
       machineID: machine.host,
-      ...(isCordoned && { cordon: "other" }),
+      ...(cordon && { cordon }),
     })),
+    ...(cluster.lease && { lease: cluster.lease }),
   });
 
 /** Returns the controllers without a heartbeat, or undefined if etcd stopped responding. */
@@ -94,23 +95,19 @@ export async function removeNode(request: ModelRequest<RemoveNodeBody>): Promise
 export function cordonNode(request: ModelRequest<RemoveNodeBody>, isDraining: boolean): Reply {
   const node = request.cluster.nodes.get(request.body.node);
   if (node === undefined) return refuse("unknown-node", "the Node was not found", 404);
+  const answer = { node: request.body.node, cordoned: !request.query.has("undo"), changed: true };
+  if (!answer.cordoned) {
+    [node.cordon, node.isDrained] = [undefined, false];
+    return reply(answer);
+  }
   noteRequest(request, isDraining ? "drain sent" : "cordon sent", node.machine);
   noteOutcome(request, isDraining ? "drained" : "cordoned", node.machine);
-  node.isCordoned = true;
+  node.cordon ??= request.query.has("upgrade") ? "upgrade" : "other";
   node.isDrained ||= isDraining;
-  if (!isDraining) return reply({});
-  const { machine, requester, cluster } = request;
-  const id = `drain-${cluster.events.length}`;
-  machine.operations.unshift({
-    id,
-    kind: "drain",
-    phase: "succeeded",
-    steps: [],
-    requester,
-    version: "",
-    createdAtMs: 0,
-  });
-  return reply({ operation: id });
+  if (!isDraining) return reply(answer);
+  const operation = startOperation(request, "drain");
+  operation.phase = "succeeded";
+  return reply({ draining: answer.node, operation: operation.id }, 202);
 }
 
 export function setTaints(request: ModelRequest<SetTaintsBody>): Reply {
@@ -141,5 +138,5 @@ export function resetMachine(request: ModelRequest<ResetBody>): Reply {
   const plan = { hostname: machine.name, keepsClaim, erased: [], kept: [], left: [], skipped: [], steps: [] };
   if (isDryRun) return reply<ResetAnswer>({ ...plan, status: "planned" });
   if (findOpenOperation(machine) !== undefined) return refuse("busy", "another operation is open");
-  return reply<ResetAnswer>({ ...plan, status: "resetting", operation: startReset(request, keepsClaim).id });
+  return reply<ResetAnswer>({ ...plan, status: "resetting", operation: startReset(request, keepsClaim).id }, 202);
 }

@@ -7,6 +7,7 @@ import type { KubernetesNodeChange } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { type SimulatedTime, createSimulatedTime, hang } from "./time.ts";
+import type { LeaseAnswer } from "../../api/upgrade-cluster.ts";
 
 export const DURATIONS_MS = {
   write: 3_000,
@@ -45,6 +46,10 @@ export interface Machine {
   readonly secrets: Map<string, string>;
   meshKey: string | undefined;
   hubKey?: string | undefined;
+  /** The version that runs, the one that was downloaded, and the one in the other slot. */
+  readonly releases: { running: string; offered?: string; staged?: string | undefined };
+  /** With `unrenewable`, k0s does not start again after the renewal. */
+  kubeletCertificate: "valid" | "expiring" | "expired" | "unrenewable";
   operations: ModelOperation[];
   /** Delivers a confirmation or a cancellation to the change that awaits one. Resolves when that has ended. */
   decide: ((isConfirmed: boolean) => Promise<void>) | undefined;
@@ -68,7 +73,12 @@ export interface Cluster {
   readonly etcd: Set<Machine>;
   readonly nodes: Map<
     string,
-    { readonly machine: Machine; isCordoned: boolean; isDrained: boolean; taints: readonly string[] }
+    {
+      readonly machine: Machine;
+      cordon: "upgrade" | "other" | undefined;
+      isDrained: boolean;
+      taints: readonly string[];
+    }
   >;
   readonly events: ModelEvent[];
   /** The invariants that were broken, as sentences. */
@@ -78,6 +88,7 @@ export interface Cluster {
   /** How often cctl has been started. */
   runCount: number;
   keyCount: number;
+  lease?: LeaseAnswer | undefined;
 }
 
 export const createCluster = (): Cluster => ({
@@ -113,6 +124,8 @@ export function addMachine(cluster: Cluster, name: string): Machine {
     written: undefined,
     secrets: new Map(),
     meshKey: undefined,
+    releases: { running: "1" },
+    kubeletCertificate: "valid",
     operations: [],
     decide: undefined,
     recover: undefined,
@@ -188,3 +201,9 @@ export function powerOn(machine: Machine): void {
   if (machine.isInService) machine.stoppedAtMs = undefined;
   machine.recover?.();
 }
+
+/** The chart of this version has an image that does not exist, so Helm rolls back to the good one. */
+export const ADDON_VERSIONS = { good: "1.0.0", broken: "9.9.0" } as const;
+
+export const hasBrokenAddon = ({ stored }: Machine): boolean =>
+  stored?.document.addons[0]?.version === ADDON_VERSIONS.broken;

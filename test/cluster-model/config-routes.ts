@@ -15,11 +15,13 @@ import {
   hasQuorum,
   isK0sUp,
   listTaints,
+  hasBrokenAddon,
 } from "./cluster.ts";
 import { noteOutcome, noteRequest, startChange, startFirstBoot } from "./operations.ts";
 import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
 
 const NO_CHANGES = { fields: [], restarted: [], files: [], consequences: [], warnings: [] };
+const CHART_FAILED = refuse("chart-failed", "Helm failed to upgrade the add-on");
 
 /** Holds the last document that each machine was sent, because most of them arrive several times. */
 const lastParsed = new WeakMap<Machine, StoredDocument>();
@@ -84,7 +86,12 @@ async function changeDocument(request: ModelRequest<ApplyBody>, stored: StoredDo
   const tunnels = body.tunnel === true ? listTunnelChanges(stored.document, next.document) : [];
   const diff =
     next === stored ? undefined : diffDocuments(stored.document, next.document, { fingerprintKey: "key", tunnels });
-  const { fields = [], restarts = [], result = "unchanged" } = diff ?? {};
+  const rotated = Object.entries(body.rotate ?? {})
+    .map(([field, value]) => [field === "ha.authPass" ? "vrrp" : "registry", value ?? ""] as const)
+    .filter(([name, value]) => machine.secrets.get(name) !== value);
+  const fields = diff?.fields ?? [];
+  const result = rotated.length > 0 ? "rotated" : (diff?.result ?? "unchanged");
+  const restarts = rotated.some(([name]) => name === "vrrp") ? (["k0scontroller"] as const) : (diff?.restarts ?? []);
   if (result === "refused") return refuse("immutable", `cannot change ${fields.map(({ path }) => path).join(", ")}`);
   const isShared = changesClusterContent(fields) && cluster.etcd.has(machine);
   if (isShared && body.coordinated !== true && cluster.etcd.size > 1)
@@ -106,14 +113,16 @@ async function changeDocument(request: ModelRequest<ApplyBody>, stored: StoredDo
   if (answer.missingSecrets.length > 0) return refuse("secret-missing", `missing: ${answer.missingSecrets.join(", ")}`);
   const mode = body.confirmWithin === undefined ? (body.coordinated === true ? "coordinated" : "direct") : "confirmed";
   const subject = body.blocks === undefined ? "configuration" : "shared settings";
-  const { id } = await startChange(request, { next, subject, mode, restarts: restarts.length > 0 });
+  const { id } = await startChange(request, { next, subject, mode, rotated, restarts: restarts.length > 0 });
+  if (mode === "direct" && hasBrokenAddon(machine)) return CHART_FAILED;
   const status = ({ confirmed: "awaiting-confirmation", coordinated: "written", direct: "reconciled" } as const)[mode];
   return reply<ApplyAnswer>({ ...answer, status, operation: id });
 }
 
-export async function decideChange({ machine, id }: ModelRequest, isConfirmed: boolean): Promise<Reply> {
+export async function decideChange({ machine, id, query }: ModelRequest, isConfirmed: boolean): Promise<Reply> {
   if (machine.decide === undefined || findOpenOperation(machine)?.id !== id)
     return refuse("not-waiting", `operation ${id} is not waiting for confirmation`);
   await machine.decide(isConfirmed);
-  return isConfirmed ? reply<ApplyAnswer>({ ...NO_CHANGES, status: "reconciled" }) : reply({ cancelled: true });
+  if (query.has("last") && hasBrokenAddon(machine)) return CHART_FAILED;
+  return isConfirmed ? reply<ApplyAnswer>({ ...NO_CHANGES, status: "reconciled" }) : reply({ cancelled: id });
 }

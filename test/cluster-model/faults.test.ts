@@ -149,3 +149,45 @@ test("says what it waits for when a machine falls silent during its reset", asyn
   const { output } = await apply("--remove m2", strike(["operations/ID on m2", "lost-request"]));
   expect(output).toMatch(/m2 +waiting for it to respond again/);
 });
+
+const RESTARTS = [
+  ["altName", "POST /v1/config on m3"],
+  ["patch", "confirm on m3"],
+] as const;
+const UNTRUE = /rolling back|did not come back up|fix the file/;
+
+test.each(RESTARTS)(
+  "blames nothing after Ctrl-C in a change of %s, and the rerun finishes it",
+  async (setting, request) => {
+    const { file, apply } = await createRunningCluster({ controllers: 3 });
+    file.revisions[setting] += 1;
+    const { output } = await apply("", strike([request, "ctrl-c"]));
+    expect(output).not.toMatch(UNTRUE);
+    expect(output).toMatch(/cctl: interrupted.*rolls back.*hint: run the same command again to continue\n$/s);
+    expect((await apply()).status).toBe(0);
+  },
+);
+
+test.each([
+  [...RESTARTS[0], 3_600_000, "m3 stopped responding"],
+  [...RESTARTS[1], 3_600_000, "m3 stopped responding"],
+  [...RESTARTS[1], 23_000, "the connection to m3 broke"],
+])(
+  "does not blame a change of %s for a power loss after %s that lasts %d ms",
+  async (setting, request, offMs, message) => {
+    const { file, apply, cluster, machine } = await createRunningCluster({ controllers: 3 });
+    const cutPower = async (): Promise<void> => {
+      await cluster.time.sleep(10_000);
+      powerOff(cluster, machine("m3"));
+      await cluster.time.sleep(offMs);
+      powerOn(machine("m3"));
+    };
+    file.revisions[setting] += 1;
+    const isDue = strike([request, "error"]);
+    const { output } = await apply("", (sent) => void (isDue(sent) && cutPower()));
+    expect(output).not.toMatch(UNTRUE);
+    expect(output).toContain(message);
+    powerOn(machine("m3"));
+    expect((await apply()).status).toBe(0);
+  },
+);

@@ -1,6 +1,6 @@
 /** Compares what one run of `cctl cluster apply` printed with what happened in the model. */
 import { type ClusterFile, listDifferences } from "./cluster-file.ts";
-import { type Cluster, type Machine, findOpenOperation, isK0sUp } from "./cluster.ts";
+import { type Cluster, type Machine, findOpenOperation, isK0sUp, hasBrokenAddon, isNodeReady } from "./cluster.ts";
 import type { ProcessResult } from "./process.ts";
 
 export interface FinishedRun extends ProcessResult {
@@ -109,6 +109,7 @@ function* checkSuccess({ command, cluster, file, output }: FinishedRun): Iterabl
       "has the wrong place in etcd": cluster.etcd.has(machine) !== (role !== "worker"),
       "has an open operation": findOpenOperation(machine) !== undefined,
       "is down": !isK0sUp(machine) && machine.isOn,
+      "has a failed add-on": hasBrokenAddon(machine),
       "lacks a mesh peer": keysOf(others).some((key) => !peers.includes(key)),
       "has a removed mesh peer": keysOf(removed).some((key) => peers.includes(key)),
       "has another VRRP password": others.some(
@@ -124,4 +125,18 @@ function* checkSuccess({ command, cluster, file, output }: FinishedRun): Iterabl
   const named = new Set(result?.[1]?.split(", "));
   const warned = new Set(output.match(/^m\d+(?=: warning: .*: failed$)/gm));
   if (named.symmetricDifference(warned).size > 0) yield "the result does not name the machines with failed checks";
+}
+
+/** Describes everything that may turn a failure into a success. Every change of a machine adds an event. */
+export function describeCircumstances(command: string, cluster: Cluster, file: ClusterFile): string {
+  const machines = cluster.machines.map((one) => [one.isOn, isK0sUp(one), isNodeReady(cluster, one)]);
+  const entries = file.entries.map(({ machine, role }) => [machine.host, role]);
+  return JSON.stringify([
+    command,
+    { ...file, entries },
+    machines,
+    cluster.nodes.size,
+    cluster.etcd.size,
+    cluster.events.length,
+  ]);
 }

@@ -9,6 +9,8 @@ const ANSWER = {
   warnings: [],
 };
 
+const GRANT = { id: "1", user: "ann", subject: "ann", role: "admin", issuedBy: "ann", state: "valid" };
+
 const grantRoute =
   (json: object) =>
   (request: ModelRequest): Reply | Promise<Reply> =>
@@ -19,6 +21,6 @@ const grantRoute =
 export const KUBECONFIG_ROUTES = {
   "GET /v1/kubeconfig": (): Reply => reply(ANSWER),
   "GET /v1/kubeconfigs": grantRoute({ authority: "eA==", grants: [] }),
-  "POST /v1/kubeconfigs": grantRoute({ ...ANSWER, grant: { id: "1" } }),
+  "POST /v1/kubeconfigs": grantRoute({ ...ANSWER, grant: GRANT }),
   "POST /v1/kubeconfigs/revoke": grantRoute({ revoked: [] }),
 };

@@ -30,6 +30,8 @@ export interface Change {
   readonly next: StoredDocument;
   readonly subject: "configuration" | "shared settings";
   readonly restarts: boolean;
+  /** The new values of secrets, by name. */
+  readonly rotated: readonly (readonly [string, string])[];
   /** The change waits for a decision: after its restart if it is `confirmed`, and before it if it is `coordinated`. */
   readonly mode: "confirmed" | "coordinated" | "direct";
 }
@@ -45,29 +47,38 @@ export const noteOutcome = ({ cluster, machine }: Target, kind: string, about = 
 const formatSharedSettings = (document: Document | undefined): string =>
   JSON.stringify([document?.manifests, document?.k0s.patch]);
 
-function startOperation({ cluster, machine, requester }: Target, kind: Operation["kind"]): ModelOperation {
+export function startOperation({ cluster, machine, requester }: Target, kind: Operation["kind"]): ModelOperation {
   const id = `${kind}-${cluster.events.length}`;
   const operation: ModelOperation = { id, kind, phase: "running", steps: [], requester, version: "", createdAtMs: 0 };
   machine.operations.unshift(operation);
   return operation;
 }
 
-async function restartK0s({ cluster, machine }: Target, isRequested: boolean): Promise<void> {
+export function stopK0sOnRequest({ cluster, machine }: Target): void {
   // The manual says that the API is down while one of one or two controllers restarts.
-  if (isRequested && cluster.etcd.size > 2)
-    watchQuorum(cluster, `the restart of ${machine.name}`, () => stopK0s(cluster, machine));
+  if (cluster.etcd.size > 2) watchQuorum(cluster, `the restart of ${machine.name}`, () => stopK0s(cluster, machine));
+  else stopK0s(cluster, machine);
+}
+
+export async function restartK0s(target: Target, isRequested: boolean): Promise<void> {
+  const { cluster, machine } = target;
+  if (isRequested) stopK0sOnRequest(target);
   else stopK0s(cluster, machine);
   await work(cluster, machine, DURATIONS_MS[cluster.etcd.has(machine) ? "controllerRestart" : "workerRestart"]);
   machine.stoppedAtMs = undefined;
 }
 
 /** Resolves with the operation once it awaits a decision or has ended. */
-export async function startChange(target: Target, { next, subject, restarts, mode }: Change): Promise<ModelOperation> {
+export async function startChange(
+  target: Target,
+  { next, subject, restarts, rotated, mode }: Change,
+): Promise<ModelOperation> {
   const { cluster, machine } = target;
   noteRequest(target, `${subject} sent`);
   const operation = startOperation(target, "apply");
   const end = (isKept: boolean): void => {
     if (isKept) machine.stored = next;
+    for (const [name, value] of isKept ? rotated : []) machine.secrets.set(name, value);
     [machine.written, machine.recover] = [undefined, undefined];
     operation.phase = isKept ? "succeeded" : "rolled-back";
     noteOutcome(target, isKept ? `${subject} applied` : "rolled back");
@@ -135,7 +146,7 @@ export function startFirstBoot(target: Target): void {
     if (role !== "worker") cluster.etcd.add(machine);
     const taints = listTaints(stored);
     if (role !== "controller")
-      cluster.nodes.set(machine.name, { machine, isCordoned: false, isDrained: false, taints });
+      cluster.nodes.set(machine.name, { machine, cordon: undefined, isDrained: false, taints });
     [machine.isInService, machine.stoppedAtMs, machine.recover] = [true, undefined, undefined];
     operation.phase = "succeeded";
     noteOutcome(target, "joined");

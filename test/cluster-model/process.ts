@@ -40,6 +40,8 @@ export type ChooseFault = (request: SentRequest) => Fault | undefined;
 export interface ProcessResult {
   readonly status: number | "killed";
   readonly output: string;
+  /** The standard output alone. It is empty after a kill. */
+  readonly out: string;
   /** What happened in the model during the run, with the length that the output had at that moment. */
   readonly events: readonly (ModelEvent & { readonly outputLength: number })[];
   readonly requests: readonly SentRequest[];
@@ -54,6 +56,8 @@ export interface Site {
   readonly requester: Target["requester"];
   /** Returns what responds at a host. By default, the operator is on the LAN of `cluster`. */
   readonly route?: (host: string) => Destination | undefined;
+  /** Receives every response of a route. */
+  readonly onReply?: (route: string, reply: Reply) => void;
   /** The operator's replies to prompts. Without them, there is no terminal. */
   readonly answers?: readonly string[];
 }
@@ -95,6 +99,7 @@ async function serve(target: Target, call: NodeHttpRequest, route: string, isOpe
   return handle({
     ...target,
     body: (typeof body === "string" ? JSON.parse(body) : undefined) as never,
+    query: new URLSearchParams(path.split("?")[1]),
     isDryRun: path.includes("dryRun=true"),
     id: /operations\/([^/?]+)/.exec(path)?.[1] ?? "",
     etag: headers?.["If-Match"],
@@ -134,7 +139,7 @@ export async function runProcess(site: Site, line: string, chooseFault?: ChooseF
   function send(destination: Destination, call: NodeHttpRequest, signal: AbortSignal | undefined): Promise<Response> {
     const { machine } = destination;
     const route = `${call.method} ${call.path.replace(/\?.*/, "").replace(/(?<=operations\/)[^/]+/, "ID")}`;
-    const isWrite = call.method !== "GET" && !/dryRun=true|\/spare$/.test(call.path);
+    const isWrite = call.method !== "GET" && !/dryRun=true|\/(spare|announce)$/.test(call.path);
     const request = { machine, route, isWrite };
     const fault = isGone ? "kill-before" : chooseFault?.(request);
     const { promise, resolve, reject } = Promise.withResolvers<Response>();
@@ -153,7 +158,10 @@ export async function runProcess(site: Site, line: string, chooseFault?: ChooseF
     else if (fault !== "lost-request" && fault !== "kill-before" && machine.isOn) {
       requests.push(request);
       const isOpen = (): boolean => machine.connections.has(disconnect) && !isGone && fault === undefined;
-      serve({ ...destination, requester }, call, route, isOpen).then(respond, reject);
+      serve({ ...destination, requester }, call, route, isOpen).then((reply) => {
+        site.onReply?.(route, reply);
+        return respond(reply);
+      }, reject);
     }
     if (fault === "kill-before" || fault === "kill-after") kill();
     if (fault === "ctrl-c") ctrlC.abort();
@@ -204,5 +212,6 @@ export async function runProcess(site: Site, line: string, chooseFault?: ChooseF
   const events = cluster.events
     .slice(firstEvent)
     .map((event, at) => ({ ...event, outputLength: outputLengths[at] ?? 0 }));
-  return { status, output, events, requests, elapsedMs: time.nowMs() - startedAtMs };
+  const out = status === "killed" ? "" : (await exited).out;
+  return { status, output, out, events, requests, elapsedMs: time.nowMs() - startedAtMs };
 }

@@ -1,5 +1,5 @@
 /**
- * The property test of `cctl cluster apply`. invariants.ts and cluster.ts say what must hold after every run.
+ * The property test of the cluster commands. invariants.ts and cluster.ts say what must hold after every run.
  * CORIUM_CLUSTER_CASES sets the number of cases, and `-t "case 7$"` plays one again.
  */
 import { test } from "bun:test";

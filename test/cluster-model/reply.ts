@@ -4,6 +4,7 @@ import type { Target } from "./operations.ts";
 
 export interface ModelRequest<Body = unknown> extends Target {
   readonly body: Body;
+  readonly query: URLSearchParams;
   readonly isDryRun: boolean;
   /** The ID in the path of an operation's route. */
   readonly id: string;
@@ -17,6 +18,6 @@ export interface Reply {
   readonly json: object;
 }
 
-export const reply = <Json extends object>(json: Json): Reply => ({ status: 200, json });
+export const reply = <Json extends object>(json: Json, status = 200): Reply => ({ status, json });
 
 export const refuse = (reason: ErrorCode, error: string, status = 409): Reply => ({ status, json: { reason, error } });

@@ -1,4 +1,4 @@
-/** The routes of the model's node API, which are those that `cctl cluster apply` uses. */
+/** The routes of the model's node API. contract.test.ts holds them to api/openapi.json. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import {
   cordonNode,
@@ -9,16 +9,27 @@ import {
   spareController,
   withEtcd,
 } from "./cluster-routes.ts";
-import { type Cluster, type Machine, createKey, findOpenOperation, hasQuorum, isK0sUp, work } from "./cluster.ts";
+import {
+  type Cluster,
+  type Machine,
+  createKey,
+  findOpenOperation,
+  hasQuorum,
+  isK0sUp,
+  work,
+  ADDON_VERSIONS,
+  hasBrokenAddon,
+} from "./cluster.ts";
 import { decideChange, getConfig, postConfig } from "./config-routes.ts";
 import { KUBECONFIG_ROUTES } from "./kubeconfig-routes.ts";
 import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
+import { MAINTENANCE_ROUTES } from "./maintenance-routes.ts";
 
 const HEARTBEAT_MS = 5_000;
 
 /** Operation IDs are written as `ID`. */
 export const ROUTES: Readonly<Record<string, (request: ModelRequest<never>) => Reply | Promise<Reply>>> = {
-  "GET /v1/health": () => reply({}),
+  "GET /v1/health": () => reply({ status: "ok", version: "" }),
   "GET /v1/node": ({ cluster, machine }) => reply(describeMachine(cluster, machine)),
   "GET /v1/config": getConfig,
   "GET /v1/config/status": ({ cluster, machine }) => reply(describeMachine(cluster, machine).config),
@@ -28,12 +39,12 @@ export const ROUTES: Readonly<Record<string, (request: ModelRequest<never>) => R
   "POST /v1/operations/ID/confirm": (request) => decideChange(request, true),
   "POST /v1/operations/ID/cancel": (request) => decideChange(request, false),
   "POST /v1/overlay/wg0/key": ({ cluster, machine }) => reply({ publicKey: (machine.meshKey ??= createKey(cluster)) }),
-  "POST /v1/overlay/hub0/key": ({ cluster, machine }) =>
-    reply({ publicKey: describeTunnel(cluster, machine)[0]?.publicKey }),
+  "POST /v1/overlay/hub0/key": ({ cluster, machine }) => reply({ publicKey: (machine.hubKey ??= createKey(cluster)) }),
   "GET /v1/ha/password": ({ machine: { secrets } }) =>
     secrets.has("vrrp") ? reply({ password: secrets.get("vrrp") }) : refuse("secret-missing", "no password"),
   ...KUBECONFIG_ROUTES,
-  "POST /v1/join-token": withEtcd(() => reply({ token: "token" })),
+  ...MAINTENANCE_ROUTES,
+  "POST /v1/join-token": withEtcd(() => reply({ token: "token", id: "1", role: "worker", server: "", expiresAt: "" })),
   "GET /v1/upgrade/cluster": withEtcd(getCluster),
   "POST /v1/upgrade/spare": withEtcd(spareController),
   "POST /v1/lifecycle/remove-node": withEtcd(removeNode),
@@ -94,6 +105,15 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
     phase: "in-service",
     role,
     clusterID: "model",
+    ...(machine.kubeletCertificate === "expired" && {
+      certificates: [{ name: "kubelet client", notAfter: "", daysLeft: -1, renewal: "" }],
+    }),
+    addons: (stored?.document.addons ?? []).map((addon) => ({
+      name: addon.name,
+      namespace: "web",
+      version: ADDON_VERSIONS.good,
+      state: hasBrokenAddon(machine) ? "failing" : "released",
+    })),
     health: checkHealth(cluster, machine),
     kubernetes: { version: "", service: "", active: isK0sUp(machine) },
     overlay: [

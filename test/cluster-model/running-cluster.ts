@@ -14,13 +14,16 @@ export interface RunningCluster extends Site {
 }
 
 /** The machines are named m1, m2 and so on, the controllers first. */
-export async function createRunningCluster({ controllers = 1, workers = 0, hasMesh = false }): Promise<RunningCluster> {
-  const site = await createSite();
+export async function createRunningCluster(
+  { controllers = 1, workers = 0, hasMesh = false, hasVip = false },
+  hooks: Pick<Site, "onReply"> = {},
+): Promise<RunningCluster> {
+  const site = { ...(await createSite()), ...hooks };
   const { cluster } = site;
   const names = Array.from({ length: controllers + workers }, (_, at) => `m${at + 1}`);
   const machines = await enrollMachines(site, names);
   const entries = machines.map((machine, at): Entry => ({ machine, role: at < controllers ? "controller" : "worker" }));
-  const file = createClusterFile(entries, { hasMesh });
+  const file = createClusterFile(entries, { hasMesh, hasVip });
   const apply: RunningCluster["apply"] = async (flags, chooseFault) => {
     const command = `${APPLY_COMMAND} ${flags ?? ""}`.trim();
     writeClusterFile(site, file);

@@ -9,8 +9,17 @@ import {
   createClusterFile,
   writeClusterFile,
 } from "./cluster-file.ts";
-import { type Machine, findOpenOperation, isK0sUp, noteFailure, powerOff, powerOn, stopK0s } from "./cluster.ts";
-import { isMember, listViolations, readFlag } from "./invariants.ts";
+import {
+  type Machine,
+  findOpenOperation,
+  isK0sUp,
+  noteFailure,
+  powerOff,
+  powerOn,
+  stopK0s,
+  ADDON_VERSIONS,
+} from "./cluster.ts";
+import { isMember, listViolations, readFlag, describeCircumstances } from "./invariants.ts";
 import {
   type ChooseFault,
   type Fault,
@@ -20,6 +29,7 @@ import {
   enrollMachines,
   runProcess,
 } from "./process.ts";
+import { MAINTENANCE, type Maintenance } from "./maintenance.ts";
 
 const ROUNDS = 4;
 /** Each hint may add one flag, or have the operator start the machines that are down. */
@@ -43,6 +53,10 @@ interface Scenario {
   /** The machines that never start again. */
   readonly lost: Set<Machine>;
   command: string;
+  /** Set while the command is not `cluster apply`. */
+  maintenance?: Maintenance;
+  /** The circumstances in which the last run without a fault failed. */
+  failedIn?: string;
 }
 
 function createDice(seed: string): Dice {
@@ -59,6 +73,7 @@ function createDice(seed: string): Dice {
 export async function playScenario(seed: string): Promise<void> {
   const dice = createDice(seed);
   const file = createClusterFile([], { hasMesh: dice.chance(50), hasVip: dice.chance(30) });
+  if (dice.chance(35)) file.addonVersion = ADDON_VERSIONS.good;
   const site = await createSite();
   const story = [`mesh: ${file.hasMesh}, virtual IP: ${file.hasVip}`];
   const scenario: Scenario = { site, file, dice, story, lost: new Set(), command: APPLY_COMMAND };
@@ -86,6 +101,31 @@ export async function playScenario(seed: string): Promise<void> {
   if (repair(scenario)) await converge(scenario);
   const { events, output } = await run(scenario);
   if (events.length > 0 || !output.includes(": no change;")) failWith(scenario, ["a further run found work to do"]);
+  if (file.addonVersion !== undefined) await failAddonUpgrade(scenario);
+  const { renewal, upgrade, names, vrrp, registry } = MAINTENANCE;
+  const rotation = dice.pick([file.hasVip ? vrrp : names, ...(file.revisions.registry > 0 ? [registry] : [])]) ?? names;
+  for (const prepare of [renewal, rotation, upgrade]) await maintain(scenario, prepare(site, file));
+}
+
+/** The invariants allow neither the upgrade nor its rerun to succeed. */
+async function failAddonUpgrade(scenario: Scenario): Promise<void> {
+  scenario.file.addonVersion = ADDON_VERSIONS.broken;
+  scenario.command = `${APPLY_COMMAND} --timeout 10s`;
+  await run(scenario);
+  await run(scenario);
+  scenario.file.addonVersion = ADDON_VERSIONS.good;
+  await converge(scenario);
+}
+
+async function maintain(scenario: Scenario, maintenance: Maintenance): Promise<void> {
+  const { time } = scenario.site.cluster;
+  [scenario.maintenance, scenario.command] = [maintenance, maintenance.command];
+  if (scenario.dice.chance(40)) takeDown(scenario);
+  await runWithBadLuck(scenario);
+  const { status } = await run(scenario);
+  repair(scenario);
+  await time.runUntil(time.sleep(120 * 60_000));
+  if (status !== 0 && (await run(scenario)).status !== 0) failWith(scenario, ["no success after the repair"]);
 }
 
 function failWith({ story }: Scenario, violations: readonly string[]): never {
@@ -175,9 +215,16 @@ async function run(scenario: Scenario, chooseFault?: ChooseFault): Promise<Proce
   await time.runUntil(time.sleep(pauseMinutes * 60_000));
   writeClusterFile(site, file);
   story.push(`$ cctl ${command}  # ${pauseMinutes} min later`);
+  const before = describeCircumstances(command, site.cluster, file);
   const result = await runProcess(site, `${command} --yes`, chooseFault);
   story.push(`${result.output}[${result.status}]`);
-  const violations = listViolations({ ...result, command, cluster: site.cluster, file });
+  const { maintenance, failedIn } = scenario;
+  const { cluster } = site;
+  const violations = [...(maintenance ? cluster.violations : listViolations({ ...result, command, cluster, file }))];
+  if (result.status === 0 && maintenance?.isDone() === false) violations.push("exit status 0, but work remains");
+  if (result.status === 0 && failedIn === describeCircumstances(command, cluster, file))
+    violations.push("a rerun turned a failure into a success without a change");
+  if (result.status !== 0 && chooseFault === undefined) scenario.failedIn = before;
   return violations.length === 0 ? result : failWith(scenario, violations);
 }
 
@@ -206,7 +253,9 @@ async function runWithBadLuck(scenario: Scenario): Promise<void> {
 /** Runs the command without faults, and does what its hints say, until it succeeds. */
 async function converge(scenario: Scenario): Promise<void> {
   for (let count = 0; count < MAX_RUNS_TO_CONVERGE; count += 1) {
-    const { status, output } = await run(scenario);
+    const first = await run(scenario);
+    // A CI job retries without reading the hint.
+    const { status, output } = first.status !== 0 && scenario.dice.chance(20) ? await run(scenario) : first;
     const hinted = [...output.matchAll(/cctl (cluster apply -f [^`;\n]*)/g)].at(-1)?.[1];
     if (status === 0 && hinted === undefined) return;
     const wouldSkipAgain = scenario.command.includes("--skip");

@@ -110,7 +110,7 @@ describe("cluster shutdown", () => {
     const again = await cctl(SHUTDOWN);
     expect(again.out).toStartWith("no machine of cluster shop responds; nothing was shut down\n  skipped c1:");
     expect(again.err).toContain("the shutdown request could not be sent to c1, c2, c3, w1, w2\n");
-    expect([again.status, (await cctl(`${SHUTDOWN} --dry-run`)).status]).toEqual([3, 0]);
+    expect([again.status, (await cctl(`${SHUTDOWN} --dry-run`)).status]).toEqual([3, 3]);
   });
 
   test("changes nothing in a dry run, after a no, or without a terminal", async () => {

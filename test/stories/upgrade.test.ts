@@ -86,7 +86,7 @@ test("reports why a node rolled back, and retries that release only with --retry
   slots.onTrial = () => "k0s did not answer";
   const result = await cctl("upgrade n1 FILE --yes -o json");
   expect(result.err).toMatch(
-    /^cctl: n1 rolled back to 1.0.0 \(aaaaaaaa\): .*k0s did not answer\n {2}hint: .* cctl logs n1 --unit corium-trial\n$/,
+    /\nn1: rebooting into .*\ncctl: n1 rolled back to 1.0.0 \(aaaaaaaa\): .*k0s did not answer\n {2}hint: .* cctl logs n1 --unit corium-trial\n$/,
   );
   expect(JSON.parse(result.out)).toMatchObject([{ outcome: "back", plan: { to: NEW_STORY_RELEASE } }]);
   expect(result.status).toBe(1);
