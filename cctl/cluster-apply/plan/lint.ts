@@ -17,6 +17,7 @@ import {
   listUnlistedMembers,
   planProblem,
   problemFromError,
+  listSkippedMachines,
 } from "../model.ts";
 import { findOtherMachineOfName, isBeingSetUp } from "./select.ts";
 
@@ -167,6 +168,8 @@ function lintLastController(snapshot: ClusterSnapshot): readonly Finding[] {
   const last = snapshot.machines.filter((one) => runsControlPlane(one) && one.action === "replace");
   if (last[0] === undefined || listStayingControllers(snapshot).length > 0) return [];
   const message = `cannot replace ${formatMachineNames(last)}: no other controller in service would keep the cluster's data`;
+  if (listSkippedMachines(snapshot).some(({ role }) => role !== "worker"))
+    return [planProblem("last-controller", message, "start a controller that stays, and leave out --skip")];
   const hint = `add another controller first, or replace one at a time; the last one needs a restore, which starts with: cctl backup ${last[0].client.name}`;
   return [planProblem("last-controller", message, hint)];
 }
