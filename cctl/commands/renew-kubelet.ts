@@ -98,7 +98,10 @@ async function planAndRenew(
     else if (isDue.value) due.push(node);
     else printProgress(context, `${node.label}: no renewal needed`);
   }
-  for (const { node } of unchecked) outcomes.set(node.label, "failed");
+  for (const { node } of unchecked) {
+    outcomes.set(node.label, "failed");
+    printProgress(context, `${node.label}: failed`);
+  }
   const phase = planRenewal(due);
   return runPlan(run, args, {
     text: formatLines(phase.steps),
@@ -117,7 +120,7 @@ async function checkRenewalIsDue(context: CctlContext, { label, client, status }
   if (status.operation?.kind === "certificate-renew") {
     const followed = await followOperation(context, client, status.operation.id);
     if (!followed.ok)
-      return fail(followed.error.code, `the renewal that ${label} had started failed`, { cause: followed.error });
+      return fail(followed.error.code, `${label} was already renewing its certificates`, { cause: followed.error });
   }
   const plan = await client.post(`${PATH}?dryRun=true`, {});
   if (plan.ok) return ok(plan.value.json.status !== "unchanged");
