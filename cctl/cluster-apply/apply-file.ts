@@ -8,10 +8,9 @@ import { checkPhases } from "../engine/execute.ts";
 import type { Known } from "../engine/model.ts";
 import { listHubPeers } from "../output/hub-peers.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { type Printable, confirmPlan } from "../shell/change.ts";
-import { printJsonOrYaml } from "../shell/print-response.ts";
+import { confirmPlan } from "../shell/change.ts";
 import { discoverCluster } from "./discover/snapshot.ts";
-import { createApplyRun, executeClusterPlan } from "./execute/execute.ts";
+import { checkPlanIsCurrent, createApplyRun, executeClusterPlan } from "./execute/execute.ts";
 import { saveMachines } from "./execute/save-machines.ts";
 import { saveAppliedTunnels } from "./execute/save-tunnels.ts";
 import { verifyDryRun, verifyMachines } from "./execute/verify.ts";
@@ -25,9 +24,9 @@ import {
   formatQuestion,
   formatResult,
   isPlanRefused,
-  toPlanJson,
 } from "./output.ts";
 import { planCluster } from "./plan/plan.ts";
+import type { ApplyResult } from "./report.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
 
 export interface ApplyOptions {
@@ -39,16 +38,18 @@ const MAX_PLAN_ATTEMPTS = 5;
 /** A server may take this long to reboot after its reset. */
 const MIN_REBOOT_WAIT_MS = 15 * 60_000;
 
-export async function applyClusterFile(first: ApplySession, options: ApplyOptions): Promise<Known<Printable>> {
+export async function applyClusterFile(first: ApplySession, options: ApplyOptions): Promise<Known<ApplyResult>> {
   for (let session = first; ;) {
     const snapshot = await discoverWithRetry(session);
     if (!snapshot.ok) return snapshot;
     const plan = await withQuorumCheck(session, planCluster(snapshot.value));
-    const saved = plan.machines.some(({ text }) => text !== "") ? await saveMachines(session, plan) : ok(undefined);
-    if (!saved.ok) return saved;
     const agreed = await showAndConfirm(session, plan);
     if (!agreed.ok) return agreed;
     if (session.request.isDryRun) return finishDryRun(session, plan);
+    const current = await checkPlanIsCurrent(plan);
+    if (!current.ok) return current;
+    const saved = await saveMachines(session, plan);
+    if (!saved.ok) return saved;
     const executed = await executeClusterPlan(session, plan);
     if (!executed.ok) return executed;
     if (plan.nextPlan === undefined) return verifyAndWriteKubeconfig(session, plan, options);
@@ -74,12 +75,15 @@ async function withQuorumCheck(session: ApplySession, plan: ClusterPlan): Promis
   return checked.ok ? plan : { ...plan, problems: [problemFromError(checked.error)] };
 }
 
-function showAndConfirm({ context, changes, initialStatuses }: ApplySession, plan: ClusterPlan): Promise<Known<void>> {
+function showAndConfirm(
+  { context, changes, initialStatuses, plans }: ApplySession,
+  plan: ClusterPlan,
+): Promise<Known<void>> {
+  plans.push(plan);
   changes.include(plan.machines);
   for (const { label, status } of plan.machines) if (!initialStatuses.has(label)) initialStatuses.set(label, status);
   for (const warning of formatNodeWarnings(plan)) context.io.err(`${warning}\n`);
   const [error, hasWork] = [findPlanRefusal(plan), plan.phases.length > 0];
-  if (error && context.output !== "text") printJsonOrYaml(context, { status: "refused", ...toPlanJson(plan) });
   return confirmPlan(context, {
     text: error || hasWork ? formatClusterPlan(plan, context.paint) : "",
     error,
@@ -89,19 +93,17 @@ function showAndConfirm({ context, changes, initialStatuses }: ApplySession, pla
   });
 }
 
-function finishDryRun(session: ApplySession, plan: ClusterPlan): Known<Printable> {
+function finishDryRun(session: ApplySession, plan: ClusterPlan): Known<ApplyResult> {
   const matches = verifyDryRun(session, plan);
   if (!matches.ok) return matches;
-  const hasWork = plan.phases.length > 0;
-  const data = { status: hasWork ? "planned" : "unchanged", ...toPlanJson(plan) };
-  return ok({ text: hasWork ? "" : formatResult(plan, session.changes), data });
+  return ok({ text: plan.phases.length > 0 ? "" : formatResult(plan, session.changes) });
 }
 
 async function verifyAndWriteKubeconfig(
   session: ApplySession,
   plan: ClusterPlan,
   options: ApplyOptions,
-): Promise<Known<Printable>> {
+): Promise<Known<ApplyResult>> {
   const { context, record, changes, request } = session;
   const saved = await saveAppliedTunnels(session, plan);
   if (!saved.ok) return saved;
@@ -115,9 +117,8 @@ async function verifyAndWriteKubeconfig(
   if (!verified.ok) return verified;
   if (!written.ok) return written;
   const kubectl = kubeconfig === undefined ? "" : `  kubectl --kubeconfig ${shellQuote(kubeconfig)} get nodes\n`;
-  const status = changes.isEmpty() ? "unchanged" : "applied";
   return ok({
     text: `${formatResult(plan, changes, verified.value)}Next:\n  cctl status -f ${shellQuote(request.file)}\n${kubectl}`,
-    data: { status, ...toPlanJson(plan), kubeconfig, changes: changes.list(), ...(plan.cluster.hub && { peers }) },
+    fields: { kubeconfig, ...(plan.cluster.hub && { peers }) },
   });
 }

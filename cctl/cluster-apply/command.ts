@@ -4,15 +4,14 @@ import type { ClusterFile } from "../../config/cluster/model.ts";
 import { parseDuration } from "../../config/duration.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type Result, err, ok } from "../../lib/core/result.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 import { readSecretFlags, secretFlagSpec } from "../actions/secrets.ts";
 import { VOLUME_DATA_FLAG, readVolumeDataFlags } from "../actions/volume-restore.ts";
 import { BACKUP_KEY_FLAG } from "../cli/backup-key.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
 import { requireClusterFilePath, requiredClusterFileFlag } from "../cli/required-cluster-file.ts";
 import { ensureOperatorCredentials } from "../commands/pki.ts";
-import { withChangeRecord } from "../engine/execute.ts";
 import { createProgressReporter } from "../engine/progress.ts";
 import { createChangeRecord } from "../engine/record.ts";
 import { buildMediaOverlay } from "../media/overlay.ts";
@@ -21,12 +20,14 @@ import type { NetbootServer } from "../netboot/model.ts";
 import { readClusterFile } from "../nodes/cluster-file.ts";
 import { findClusterPins } from "../nodes/cluster-pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { printJsonOrYaml } from "../shell/print-response.ts";
+import { readClaims } from "../store/claims.ts";
 import { hasOtherRecordedMac } from "../store/cluster-select.ts";
+import type { PinnedNode } from "../store/pins.ts";
 import { type ApplyOptions, applyClusterFile } from "./apply-file.ts";
 import { REQUEST_FLAGS, readApplyRequest } from "./flags.ts";
 import { isNamedIn } from "./model.ts";
 import { reportDeferredErrors } from "./plan/deferred-errors.ts";
+import { reportRun } from "./report.ts";
 
 export const clusterApplyCommand: CctlCommand = {
   words: ["cluster", "apply"],
@@ -82,9 +83,14 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (!credentials.ok) return credentials;
   const found = await findClusterPins(context, cluster.value);
   if (!found.ok) return found;
+  const claims = await readClaims(context.store);
+  if (!claims.ok) return claims;
 
   const { record, machines } = found.value;
-  const isAnyMachineKnown = machines.some(({ pin }) => pin !== undefined);
+  // A machine that a dry run has only claimed is still new.
+  const isKnown = (pin: PinnedNode | undefined): boolean =>
+    pin !== undefined && claims.value.every(({ fingerprint }) => fingerprint !== pin.fingerprint);
+  const isAnyMachineKnown = machines.some(({ pin }) => isKnown(pin));
   const reported = reportDeferredErrors(context, cluster.value, isAnyMachineKnown);
   if (!reported.ok) return reported;
   const installedMacs = new Set(
@@ -92,7 +98,7 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
       // The record speaks of other hardware if the machine has a new MAC address.
       if (hasOtherRecordedMac(record.get(), machine)) return [];
       // A colleague's store has the nodes' fingerprints, but no record of the cluster.
-      return (record.get().machines[machine.name]?.isDocumentSent ?? pin !== undefined) ? (machine.mac ?? []) : [];
+      return (record.get().machines[machine.name]?.isDocumentSent ?? isKnown(pin)) ? (machine.mac ?? []) : [];
     }),
   );
   const wanted = cluster.value.machines.filter((machine) => !isNamedIn(request.value.skip, machine));
@@ -107,9 +113,11 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
     request: request.value,
     volumeData: volumeData.value,
     record,
+    plans: [],
     changes: createChangeRecord(),
     initialStatuses: new Map(),
     initialPins: new Map(machines.map(({ machine, pin }) => [machine.name, pin])),
+    initialClaims: claims.value,
     expectedHubAddresses: found.value.hubAddresses,
     clients: new Map(),
     installedMacs,
@@ -117,11 +125,7 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
     report,
   };
   const result = await applyClusterFile(session, options.value).finally(() => netboot.value?.close());
-  const hint = session.changes.isEmpty() ? undefined : "fix the cause, then run the same command again to continue";
-  if (!result.ok) return err(withChangeRecord(result.error, session.changes, hint));
-  if (context.output === "text") context.io.out(result.value.text);
-  else printJsonOrYaml(context, result.value.data);
-  return ok(cctlExitCodes.done);
+  return reportRun(session, result);
 }
 
 async function readOptions(context: CctlContext, { flags }: ParsedArguments): Promise<Result<ApplyOptions, AppError>> {

@@ -39,7 +39,7 @@ const formatNamesAndAddresses = (machines: readonly PlannedMachine[]): string =>
 
 const indent = (lines: readonly string[]): readonly string[] => lines.map((line) => `  ${line}`);
 
-const toLines = (problems: readonly Finding[]): readonly string[] =>
+export const toLines = (problems: readonly Finding[]): readonly string[] =>
   problems.flatMap((problem) => formatFinding(problem).split("\n"));
 
 const isRefusing = ({ problems, answer }: PlannedMachine): boolean =>
@@ -114,7 +114,7 @@ function formatDeparture(one: Departure, plan: ClusterPlan, paint: Colorizer): r
   ];
 }
 
-function describeTrust(trust: Trust): string {
+export function describeTrust(trust: Trust): string {
   if (trust.kind === "pin") return "its fingerprint is in your local node list";
   return trust.kind === "console" ? "you compared its fingerprint with its console" : describeMediaTrust(trust);
 }
@@ -241,7 +241,7 @@ const NEXT_PLAN_STEPS = {
   unfinished: "plan again, because the file or another machine has changed since these machines got their documents",
 };
 
-const listSteps = ({ phases, nextPlan }: ClusterPlan): readonly string[] =>
+export const listSteps = ({ phases, nextPlan }: ClusterPlan): readonly string[] =>
   phases.flatMap(({ steps }) => steps).concat(nextPlan ? NEXT_PLAN_STEPS[nextPlan] : []);
 
 /** The question repeats what cannot be undone. */
@@ -261,37 +261,4 @@ function formatSteps(plan: ClusterPlan): readonly string[] {
   const losesQuorum =
     listStayingControllers(plan).length === 2 && plan.phases.some(({ stops = [] }) => stops.length > 0);
   return steps.length === 0 ? [] : ["steps:", ...steps, ...(losesQuorum ? [TWO_CONTROLLERS_NOTE] : [])];
-}
-
-/** The plan for `--output json`. It has neither documents nor secrets. */
-export function toPlanJson(plan: ClusterPlan): object {
-  const unlisted = listUnlistedMembers(plan);
-  return {
-    cluster: plan.cluster.name,
-    machines: plan.machines.map(({ machine, pin, action, trust, answer, problems, status, volumeRestore }) => ({
-      name: machine.name,
-      role: machine.role,
-      address: pin.address,
-      fingerprint: pin.fingerprint,
-      ...(status.clusterID === undefined ? {} : { clusterID: status.clusterID }),
-      trust: describeTrust(trust),
-      action,
-      ...(answer === undefined ? {} : { answer }),
-      ...(volumeRestore && { volumeData: volumeRestore.plan }),
-      problems: toLines(problems),
-    })),
-    ...(plan.founder === undefined ? {} : { founder: plan.founder }),
-    ...(unlisted.ok && { unlisted: unlisted.value.map(({ name }) => name) }),
-    skipped: listSkippedMachines(plan).map(({ name }) => name),
-    leaving: plan.departures.map(({ name, pin, reset, volumeClaims, volumes, problems }) => ({
-      name,
-      address: pin?.address,
-      reset: reset?.plan,
-      volumeClaims,
-      volumes,
-      problems: toLines(problems),
-    })),
-    steps: isPlanRefused(plan) ? [] : listSteps(plan),
-    problems: toLines(plan.problems),
-  };
 }

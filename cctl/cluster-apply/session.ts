@@ -10,9 +10,10 @@ import type { NodeClient } from "../client/client.ts";
 import type { ReportProgress } from "../engine/progress.ts";
 import type { ChangeRecord } from "../engine/record.ts";
 import type { NetbootServer } from "../netboot/model.ts";
+import type { MachineClaim } from "../store/claims.ts";
 import type { OpenRecord } from "../store/open-cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
-import type { ApplyRequest, FoundMachine } from "./model.ts";
+import type { ApplyRequest, ClusterPlan, FoundMachine } from "./model.ts";
 
 export interface ApplySession {
   readonly context: CctlContext;
@@ -21,12 +22,16 @@ export interface ApplySession {
   readonly volumeData: VolumeDataOptions;
   readonly secretSources: SecretSources;
   readonly record: OpenRecord;
+  /** The plans that the run has shown so far. */
+  readonly plans: ClusterPlan[];
   /** What the run has changed so far, over all of its plans. */
   readonly changes: ChangeRecord;
   /** The status that each machine had before the run changed anything, by its name in the file. */
   readonly initialStatuses: Map<string, NodeAnswer>;
   /** The pin that each machine had when the run started, by its name in the file. */
   readonly initialPins: ReadonlyMap<string, PinnedNode | undefined>;
+  /** The machines that earlier runs have claimed, but not set up. */
+  readonly initialClaims: readonly MachineClaim[];
   /** The tunnel address at which to look for each machine, by its name in the file. */
   readonly expectedHubAddresses: ReadonlyMap<string, string>;
   /** The client for the address at which each machine last responded, by its name in the file. */

@@ -49,7 +49,7 @@ export interface ClusterRecord {
   readonly endpoint?: string | null;
   /** The file's `hub.network`. */
   readonly hubNetwork?: string | undefined;
-  /** The founder of the latest plan, which may have been a dry run. */
+  /** The founder of the latest confirmed plan. */
   readonly founder?: string;
   readonly foundingMachine?: FoundingMachine;
   readonly vrrpPassword?: string;

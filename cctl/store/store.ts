@@ -25,6 +25,7 @@ export const cctlStoreFileNames = {
   key: "client.key",
   backupKey: "backups.key",
   config: "config.yaml",
+  claims: "claims.json",
   ledger: "certificates.json",
 } as const;
 

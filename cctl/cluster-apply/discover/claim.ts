@@ -2,23 +2,29 @@
  * Finds, trusts and claims every machine of the file. A claim carries no document, so it starts nothing and writes no
  * disk of a machine that runs from boot media.
  */
-import { isInHubNetwork } from "../../../config/cluster/hub.ts";
 import { type ClusterMachine, getMachineEndpoint } from "../../../config/cluster/model.ts";
 import { lockedNodeError } from "../../../lib/client/connection.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
+import { isSameJson } from "../../../lib/core/canonical-json.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../../../lib/core/node-address.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
+import type { CctlContext } from "../../cli/context.ts";
+import { connectTimeoutMs } from "../../client/client.ts";
 import { POLL_INTERVAL_MS } from "../../cluster/join.ts";
 import { claimNode, readOperatorCa } from "../../commands/enroll.ts";
 import { sendRevocationsAfterClaim } from "../../commands/revocation/revoke.ts";
+import type { Known } from "../../engine/model.ts";
 import { proveBootedFromMedia } from "../../media/prove.ts";
+import { listReportedMacs } from "../../nodes/identity.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { obtainVerifiedFingerprint } from "../../shell/fingerprint.ts";
+import { type MachineClaim, readClaims, replaceClaims } from "../../store/claims.ts";
 import { findRecordedPin } from "../../store/cluster-select.ts";
 import type { PinnedNode } from "../../store/pins.ts";
 import { withUnsavedNode } from "../../store/store.ts";
 import { type ApplyRequest, type FoundMachine, type Trust, isNamedIn } from "../model.ts";
+import { suggestWithoutMachines } from "../plan/select.ts";
 import { type ApplySession, interruptedFailure } from "../session.ts";
 import { explainMissingRoute, probeRoutesToMachine } from "./hub-locate.ts";
 import { type Responder, connectToMachine, probeAddresses, probeFormerAddresses } from "./locate.ts";
@@ -29,8 +35,8 @@ interface Sighting {
   readonly responder?: Responder;
   /** Absent if the responder is not trusted yet. */
   readonly trust?: Trust;
-  /** True if the machine proved in this run that our media claimed it. */
-  readonly isNewlyProven?: boolean;
+  /** True if the machine was first trusted in this run. */
+  readonly isNew?: boolean;
   /** True while waiting can still change the result. */
   readonly isExpected: boolean;
 }
@@ -42,7 +48,7 @@ export async function findAndClaimMachines(session: ApplySession): Promise<Resul
   const missing = sightings.filter(({ isExpected }) => isExpected);
   if (missing.length > 0) return notRespondingFailure(session, missing);
   const untrusted = sightings.filter(({ trust }) => trust === undefined);
-  if (untrusted.length > 0 && session.context.io.ask === undefined) return noTerminalFailure(untrusted);
+  if (untrusted.length > 0 && session.context.io.ask === undefined) return noTerminalFailure(session, untrusted);
 
   session.record.select(sightings.map(({ machine, responder }) => ({ machine, pin: responder && toPin(responder) })));
   const found = new Map<string, FoundMachine>();
@@ -58,15 +64,13 @@ export async function findAndClaimMachines(session: ApplySession): Promise<Resul
         hint: "correct their address or mac in the cluster file",
       });
     }
-    const saved = await saveFirstTrust(session, machine, responder, trust);
-    const connected = saved.ok ? await connectToMachine(session, machine, responder) : saved;
+    const connected = await connectToMachine(session, machine, responder);
     if (!connected.ok) return connected;
     const one = { machine, trust, ...connected.value };
-    const claimed = await claimIfUnclaimed(session, one, responder.address);
+    const claimed = await (trusted.value.isNew ? claimNewMachine : claimIfUnclaimed)(session, one, responder.address);
     if (!claimed.ok) return claimed;
     const store = withUnsavedNode(session.context.store, { address: responder.address, pinned: one.pin });
-    if (claimed.value || trusted.value.isNewlyProven)
-      await sendRevocationsAfterClaim({ ...session.context, store }, one.pin);
+    if (claimed.value || trusted.value.isNew) await sendRevocationsAfterClaim({ ...session.context, store }, one.pin);
     found.set(responder.fingerprint, one);
   }
   // The operator may have typed the address of a known node.
@@ -83,23 +87,34 @@ const toPin = ({ address, fingerprint }: Responder): PinnedNode => ({
  * Saves a new fingerprint before the claim, so that a claim whose response is lost needs no second visit to the console.
  * The machine may still be the wrong one, so it gets no name and replaces no pin.
  */
-async function saveFirstTrust(
-  { context: { store, clock }, cluster, record }: ApplySession,
-  machine: ClusterMachine,
-  responder: Responder,
-  trust: Trust,
+async function saveClaim(
+  { context: { store, clock } }: ApplySession,
+  { pin, trust }: FoundMachine,
+  macs: readonly string[] = trust.kind === "netboot" ? [trust.mac] : [],
 ): Promise<Result<unknown, AppError>> {
-  const { address, fingerprint } = toPin(responder);
   const pins = await store.nodes();
-  if (!pins.ok || trust.kind === "pin" || pins.value.some((pin) => pin.fingerprint === fingerprint)) return pins;
-  // Behind a hub, this may be another site's machine at the same LAN address, which must leave no trace in the record.
-  const isTaken = cluster.hub !== undefined && record.get().machines[machine.name]?.wasInService === true;
-  const found = isInHubNetwork(cluster.hub?.network, address) ? {} : { host: responder.address.host };
-  const place = machine.address === undefined ? found : { address: machine.address };
-  // The reason is saved before the pin, so that a later run can still say what was trusted.
-  const saved = await record.save(isTaken ? [] : [[machine.name, { ...place, trust: { ...trust, fingerprint } }]]);
-  const isAddressFree = pins.value.every((pin) => pin.address !== address);
-  return saved.ok && isAddressFree ? store.pin({ address, fingerprint }, clock) : saved;
+  if (!pins.ok || trust.kind === "pin") return pins;
+  const holder = pins.value.find(({ address }) => address === pin.address);
+  const claim = { ...pin, pinned: (holder ?? pin).fingerprint, macs: [...macs], trust };
+  // A machine that runs from boot media has a new fingerprint after each restart.
+  const isSameMachine = (other: MachineClaim): boolean =>
+    other.address === pin.address || (macs.length > 0 && isSameJson(other.macs, macs));
+  const saved = await replaceClaims(store, isSameMachine, claim);
+  return saved.ok && holder === undefined ? store.pin(pin, clock) : saved;
+}
+
+/** If the file has no address for the machine, later runs find it by the MAC addresses in its claim. */
+async function claimNewMachine(
+  session: ApplySession,
+  one: FoundMachine,
+  address: NodeApiEndpoint,
+): Promise<Known<boolean>> {
+  const saved = await saveClaim(session, one);
+  const claimed = saved.ok ? await claimIfUnclaimed(session, one, address) : saved;
+  if (!claimed.ok || one.machine.address !== undefined) return claimed;
+  const status = await one.client.get("/v1/node");
+  const findable = status.ok ? await saveClaim(session, one, listReportedMacs(status.value.json)) : status;
+  return findable.ok ? claimed : findable;
 }
 
 /** Polls until every machine has been seen or the time is up. A machine that has been seen is not polled again. */
@@ -156,10 +171,13 @@ async function recognizeResponder(
   const where = formatNodeAddress(address);
   if (responder.isLocked === true) return err(lockedNodeError(`${machine.name} (${where})`, where));
   const seen = { machine, responder, isExpected: false };
-  if (pins.value.some((pin) => pin.fingerprint === fingerprint)) {
+  const claims = await readClaims(context.store);
+  if (!claims.ok) return claims;
+  const claim = claims.value.find((each) => each.fingerprint === fingerprint);
+  if (claim?.trust.kind === "console" || pins.value.some((pin) => pin.fingerprint === fingerprint)) {
     // The machine may have had another name in the file when it was first trusted.
     const first = Object.values(record.get().machines).find(({ trust }) => trust?.fingerprint === fingerprint);
-    return ok({ ...seen, trust: first?.trust ?? { kind: "pin" } });
+    return ok({ ...seen, trust: (claim ?? first)?.trust ?? { kind: "pin" } });
   }
   const proof = await proveBootedFromMedia(context, address, machine.mac);
   if (!proof.ok) {
@@ -178,7 +196,7 @@ async function recognizeResponder(
     return replacedNodeFailure(machine, responder, replaced, request);
   report(machine.name, `booted from your media, at ${where}`);
   const proven = { address, fingerprint: proof.value.fingerprint };
-  return ok({ ...seen, responder: proven, trust: proof.value.origin, isNewlyProven: true });
+  return ok({ ...seen, responder: proven, trust: proof.value.origin, isNew: true });
 }
 
 /** Has the operator read the machine's address, if it is unknown, and its fingerprint from its console. */
@@ -197,7 +215,12 @@ async function trustByConsole(session: ApplySession, sighting: Sighting): Promis
   const target = await context.store.resolve(formatNodeAddress(address));
   const fingerprint = target.ok ? await obtainVerifiedFingerprint(context, target.value, undefined) : target;
   if (!fingerprint.ok) return fingerprint;
-  return ok({ ...sighting, responder: { address, fingerprint: fingerprint.value }, trust: { kind: "console" } });
+  return ok({
+    ...sighting,
+    responder: { address, fingerprint: fingerprint.value },
+    trust: { kind: "console" },
+    isNew: true,
+  });
 }
 
 /** Returns true if the machine was unclaimed. */
@@ -225,22 +248,22 @@ async function claimIfUnclaimed(
   });
 }
 
-function notRespondingFailure(
-  { netboot, request, cluster, record }: ApplySession,
-  missing: readonly Sighting[],
-): Result<never, AppError> {
+function notRespondingFailure(session: ApplySession, missing: readonly Sighting[]): Result<never, AppError> {
+  const { netboot } = session;
   const details = missing.map(({ machine: { name, address, mac } }) => {
     const stage = mac === undefined ? undefined : netboot?.stageOf(mac);
     return `${name} (${address ?? mac}): ${stage ?? "no response"}`;
   });
   const others = netboot?.unknownMacs() ?? [];
   const seen = `machines that tried to boot from the network, but are not in the file: ${others.join(", ")}`;
-  const hasOthers = missing.length + request.skip.size < cluster.machines.length;
-  const skipHint = `; to change only the others: ${request.command} --skip ${missing.map(({ machine }) => machine.name).join(",")}`;
-  details.push(...explainMissingRoute({ cluster, record }));
+  details.push(...explainMissingRoute(session));
+  const wayOn = suggestWithoutMachines(
+    session,
+    missing.map(({ machine }) => machine),
+  );
   return fail("unreachable", "timed out waiting for these machines", {
     details: others.length === 0 ? details : [...details, seen],
-    hint: `check that each is powered on and has the address or mac in the file; --timeout sets how long to wait${hasOthers ? skipHint : ""}`,
+    hint: `check that each is powered on and has the address or mac in the file; --timeout sets how long to wait${wayOn === undefined ? "" : `; ${wayOn}`}`,
   });
 }
 
@@ -255,15 +278,27 @@ const replacedNodeFailure = (
       `expected: ${replaced.fingerprint}`,
       `found at ${formatNodeAddress(address)}, booted from your media: ${fingerprint}`,
     ],
-    hint: `if it booted the media by mistake, boot it from its disk; to create the whole cluster again, run \`cctl forget ${replaced.address}\` first; if you erased or replaced only ${name}: ${command} --replace ${name}`,
+    hint: `if it booted the media by mistake, boot it from its disk; if it was added again from another store, run \`cctl trust ${formatNodeAddress(address)}\`; to create the whole cluster again, run \`cctl forget ${replaced.address}\` first; if you erased or replaced only ${name}: ${command} --replace ${name}`,
   });
 
-const noTerminalFailure = (untrusted: readonly Sighting[]): Result<never, AppError> =>
-  fail("not-enrolled", "these machines must be checked against their consoles, and there is no terminal", {
-    details: untrusted.map(({ machine, responder }) =>
-      responder === undefined
-        ? `${machine.name}: its address is unknown; add it to the file`
-        : `${machine.name}: cctl enroll ${formatNodeAddress(responder.address)} --code CODE --fingerprint SHA256:…`,
-    ),
-    hint: "run these commands first (`cctl trust` for a node that is already claimed), or boot the machines with --netboot or from an ISO made by `cctl iso customize`",
+async function noTerminalFailure({ context }: ApplySession, untrusted: readonly Sighting[]): Promise<Known<never>> {
+  const details = await mapConcurrently(untrusted, async ({ machine: { name }, responder }) => {
+    if (responder === undefined) return `${name}: its address is unknown; add it to the file`;
+    const address = formatNodeAddress(responder.address);
+    return (await isClaimed(context, responder))
+      ? `${name} is already claimed: cctl trust ${address} --fingerprint SHA256:…`
+      : `${name}: cctl enroll ${address} --code CODE --fingerprint SHA256:…`;
   });
+  return fail("not-enrolled", "these machines must be checked against their consoles, and there is no terminal", {
+    details,
+    hint: "run these commands first; a new machine needs neither if it boots with --netboot or from an ISO made by `cctl iso customize`",
+  });
+}
+
+/** Only a claimed node asks for a certificate. The responder is not trusted yet, so it is sent none. */
+async function isClaimed({ openConnection, io }: CctlContext, { address, fingerprint }: Responder): Promise<boolean> {
+  const opened = await openConnection({ address, fingerprint, timeoutMs: connectTimeoutMs, signal: io.signal });
+  if (!opened.ok) return false;
+  const response = await opened.value.call({ method: "GET", path: "/v1/health", idleTimeoutMs: connectTimeoutMs });
+  return response.ok && response.value.status === 401;
+}

@@ -26,7 +26,7 @@ export interface Responder {
  * address until its document gives it another. Remembered addresses count only if the file gives none.
  */
 export function listCandidateAddresses(
-  { netboot, record, initialPins }: ApplySession,
+  { netboot, record, initialPins, initialClaims }: ApplySession,
   machine: ClusterMachine,
   pins: readonly PinnedNode[],
 ): readonly NodeApiEndpoint[] {
@@ -35,7 +35,8 @@ export function listCandidateAddresses(
     (pin) => pin?.address,
   );
   const host = hasOtherRecordedMac(record.get(), machine) ? undefined : record.get().machines[machine.name]?.host;
-  const texts = machine.address === undefined ? [...booted, ...pinned, host] : [machine.address, ...booted];
+  const claimed = initialClaims.flatMap(({ address, macs }) => (macs.includes(machine.mac ?? "") ? address : []));
+  const texts = machine.address === undefined ? [...booted, ...pinned, host, ...claimed] : [machine.address, ...booted];
   const addresses = texts.flatMap((address) => (address === undefined ? [] : (getMachineEndpoint({ address }) ?? [])));
   return [...new Map(addresses.map((address) => [formatNodeAddress(address), address])).values()];
 }

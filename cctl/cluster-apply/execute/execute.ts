@@ -28,7 +28,7 @@ export function createApplyRun({ context, report, changes }: ApplySession, plan:
   return createRun(context, controllers, { report, changes, hasSoleController });
 }
 
-export async function executeClusterPlan(session: ApplySession, plan: ClusterPlan): Promise<Result<void, AppError>> {
+export function executeClusterPlan(session: ApplySession, plan: ClusterPlan): Promise<Result<void, AppError>> {
   const executors: PhaseExecutors<ApplyPhase> = {
     "remove-members": (run, phase) => removeMembers(session, run, plan, phase),
     "roll-back": rollBackInterruptedChanges,
@@ -44,12 +44,11 @@ export async function executeClusterPlan(session: ApplySession, plan: ClusterPla
     "update-nodes": executeNodeUpdates,
     join: (run, phase) => runFirstBoots(session, run, plan, phase),
   };
-  const fresh = await checkPlanIsCurrent(plan);
-  return fresh.ok ? executePhases(createApplyRun(session, plan), plan.phases, executors) : fresh;
+  return executePhases(createApplyRun(session, plan), plan.phases, executors);
 }
 
 /** Each node refuses a stale change itself, but by then an earlier phase may have changed other nodes. */
-async function checkPlanIsCurrent({ machines }: ClusterPlan): Promise<Result<void, AppError>> {
+export async function checkPlanIsCurrent({ machines }: ClusterPlan): Promise<Result<void, AppError>> {
   const changing = machines.filter(({ status, action }) => status.bootstrapped && action !== "none");
   const results = await mapConcurrently(changing, async ({ label, client, current }) => {
     const config = await client.get("/v1/config");

@@ -6,6 +6,7 @@ import { type Result, ok } from "../../../lib/core/result.ts";
 import { createNodeClient } from "../../client/client.ts";
 import type { Known } from "../../engine/model.ts";
 import { escapeControlChars } from "../../output/printable.ts";
+import { type MachineClaim, replaceClaims } from "../../store/claims.ts";
 import type { MachineRecord } from "../../store/cluster-record.ts";
 import { findRecordedName, findRecordedPin } from "../../store/cluster-select.ts";
 import type { PinnedNode } from "../../store/pins.ts";
@@ -23,11 +24,17 @@ import { findOtherMachineOfName, isBeingSetUp } from "../plan/select.ts";
 import { type ApplySession, findCurrentClient } from "../session.ts";
 import { saveFoundTunnels } from "./save-tunnels.ts";
 
-/** Saves what cctl has generated or found out, before any of it is stored on a machine. */
+/**
+ * Saves what cctl has generated or found out, before any of it is stored on a machine. Only a confirmed plan is saved,
+ * because a wrong file would otherwise change what the corrected one does.
+ */
 export async function saveMachines(session: ApplySession, plan: ClusterPlan): Promise<Result<unknown, AppError>> {
   const pinned = await savePins(session, plan.machines);
   const recorded = pinned.ok ? await saveRecord(session, plan) : pinned;
-  return recorded.ok ? saveFoundTunnels(session, plan.machines) : recorded;
+  const saved = recorded.ok ? await saveFoundTunnels(session, plan.machines) : recorded;
+  const isSaved = ({ fingerprint }: MachineClaim): boolean =>
+    plan.machines.some(({ pin }) => pin.fingerprint === fingerprint);
+  return saved.ok ? replaceClaims(session.context.store, isSaved) : saved;
 }
 
 /**
@@ -107,6 +114,7 @@ function toMachineRecord(one: RenderedMachine): MachineRecord {
     fingerprint: one.pin.fingerprint,
     address: one.machine.address,
     mac: one.machine.mac,
+    ...(one.trust.kind !== "pin" && { trust: { ...one.trust, fingerprint: one.pin.fingerprint } }),
     ...(host && { host }),
     ...(meshAddress && { meshAddress }),
     ...(meshPublicKey && { meshPublicKey }),

@@ -23,7 +23,7 @@ export async function saveFoundTunnels(
   const { cluster, record, request } = session;
   const inService = machines.filter(({ status }) => status.bootstrapped);
   if (cluster.hub === undefined) return inService.length === 0 ? forgetTunnels(session) : ok(undefined);
-  // A running cluster is not this site until it has its tunnels, because a dry run may have used another site's file.
+  // A running cluster is not this site until it has its tunnels, and their change may still roll back.
   if (inService.length > 0 && !inService.some(({ current }) => findDocumentHubAddress(current?.document)))
     return record.save([], { hubNetwork: request.skip.size > 0 ? record.get().hubNetwork : undefined });
   const tunnels = machines.flatMap((one) => {

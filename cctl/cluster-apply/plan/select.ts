@@ -1,5 +1,5 @@
 /** Decides which machine creates the cluster, and which members a new machine would stand in for. */
-import { isControllerMachine } from "../../../config/cluster/model.ts";
+import { type ClusterMachine, isControllerMachine } from "../../../config/cluster/model.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import type { ClusterMember } from "../../engine/model.ts";
 import type { FoundingMachine, StoredClusterRecord } from "../../store/cluster-record.ts";
@@ -8,9 +8,11 @@ import {
   type InspectedMachine,
   formatMachineNames,
   isController,
+  isNamedIn,
   listSkippedMachines,
   planProblem,
 } from "../model.ts";
+import type { ApplySession } from "../session.ts";
 
 /** True if the machine's installation or first boot is under way. */
 export const isBeingSetUp = ({ status, current }: InspectedMachine): boolean =>
@@ -151,4 +153,29 @@ export function findOtherMachineOfName(
   const isTooOld = status.macAddresses === undefined;
   const mayBeReinstalled = isTooOld || (systemUUID !== undefined && systemUUID === status.systemUUID);
   return machineID === status.machineID || (mayBeReinstalled && ready === false) ? undefined : member;
+}
+
+/** Returns the way to go on without the machines that do not respond, if there is one. */
+export function suggestWithoutMachines(
+  { cluster, request, record, initialPins }: ApplySession,
+  missing: readonly ClusterMachine[],
+): string | undefined {
+  const isAway = (machine: ClusterMachine): boolean => missing.includes(machine) || isNamedIn(request.skip, machine);
+  const isReplaced = (machine: ClusterMachine): boolean => isNamedIn(request.replace, machine);
+  const controllers = cluster.machines
+    .filter(isControllerMachine)
+    .filter((one) => record.get().machines[one.name]?.wasInService ?? isReplaced(one));
+  // A store without a record knows the other controllers only by their pins.
+  const survivors = cluster.machines
+    .filter((one) => isControllerMachine(one) && !isAway(one) && !isReplaced(one))
+    .filter(({ name }) => record.get().machines[name]?.wasInService ?? initialPins.get(name) !== undefined);
+  const lost = controllers.filter((one) => !survivors.includes(one)).map(({ name }) => name);
+  const [survivor] = survivors;
+  if (survivor !== undefined && lost.length >= survivors.length) {
+    const node = initialPins.get(survivor.name)?.address ?? survivor.name;
+    return `etcd has no quorum without ${lost.join(", ")}, so if that loss is permanent, first run: cctl cluster recover ${node}`;
+  }
+  if (missing.some(isReplaced)) return "--replace needs the new machine to be running";
+  if (cluster.machines.every(isAway)) return undefined;
+  return `to change only the others: ${request.command} --skip ${missing.map(({ name }) => name).join(",")}`;
 }

@@ -1,0 +1,102 @@
+/** Prints the end of `cctl cluster apply`. With JSON or YAML output that is one object, whatever the outcome. */
+import { getMachineEndpoint } from "../../config/cluster/model.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { err, ok } from "../../lib/core/result.ts";
+import { cctlExitCodes } from "../cli/context.ts";
+import { createNodeClient } from "../client/client.ts";
+import { withChangeRecord } from "../engine/execute.ts";
+import type { Known } from "../engine/model.ts";
+import { type ReportedMachine, type RunSummary, buildRunReport } from "../engine/report.ts";
+import { mapConcurrently, queryWithDeadline } from "../nodes/many-nodes.ts";
+import { IDENTITY_TIMEOUT_MS } from "../nodes/query-nodes.ts";
+import { printJsonOrYaml } from "../shell/print-response.ts";
+import { withUnsavedNode } from "../store/store.ts";
+import { type ClusterPlan, type PlannedMachine, isNamedIn, listSkippedMachines, listUnlistedMembers } from "./model.ts";
+import { describeTrust, isPlanRefused, listSteps, toLines } from "./output.ts";
+import type { ApplySession } from "./session.ts";
+
+export interface ApplyResult {
+  readonly text: string;
+  /** What a successful run adds to the JSON or YAML output. */
+  readonly fields?: object;
+}
+
+export async function reportRun(session: ApplySession, result: Known<ApplyResult>): Promise<Known<number>> {
+  const { context, cluster, changes, plans } = session;
+  const hint = changes.isEmpty() ? undefined : "fix the cause, then run the same command again to continue";
+  const error = result.ok ? undefined : withChangeRecord(result.error, changes, hint);
+  if (context.output !== "text") {
+    const plan = plans.at(-1);
+    const machines = await listReportedMachines(session, plan);
+    printJsonOrYaml(context, {
+      ...buildRunReport({ status: plan && findPlanStatus(plan, error), error, changes, machines }),
+      cluster: cluster.name,
+      ...(plan && toPlanJson(plan)),
+      ...(result.ok && result.value.fields),
+    });
+  } else if (result.ok) context.io.out(result.value.text);
+  return error === undefined ? ok(cctlExitCodes.done) : err(error);
+}
+
+function findPlanStatus(plan: ClusterPlan, error: AppError | undefined): RunSummary["status"] {
+  if (isPlanRefused(plan)) return "refused";
+  return error === undefined && plan.request.isDryRun && plan.phases.length > 0 ? "planned" : undefined;
+}
+
+/** The statuses in a plan are out of date once it has run, so the machines are queried again. */
+async function listReportedMachines(
+  { context, cluster, request, clients, initialPins }: ApplySession,
+  plan: ClusterPlan | undefined,
+): Promise<readonly ReportedMachine[]> {
+  const planned = plan?.machines.map((one) => ({ label: one.label, status: one.status, fields: toMachineJson(one) }));
+  if (plan && planned && (request.isDryRun || isPlanRefused(plan))) return planned;
+  const listed = cluster.machines.filter((machine) => !isNamedIn(request.skip, machine));
+  const machines: readonly ReportedMachine[] =
+    planned ?? listed.map(({ name, role }) => ({ label: name, fields: { role } }));
+  return mapConcurrently(machines, async (one) => {
+    const pin = clients.get(one.label)?.pin ?? initialPins.get(one.label);
+    const address = pin && getMachineEndpoint(pin);
+    if (pin === undefined || address === undefined) return one;
+    const store = withUnsavedNode(context.store, { address, pinned: pin });
+    const response = await queryWithDeadline(context, { ...one, withinMs: IDENTITY_TIMEOUT_MS }, async (limited) => {
+      const client = await createNodeClient({ ...limited, store }, pin.address);
+      return client.ok ? client.value.get("/v1/node") : client;
+    });
+    return { ...one, status: response.ok ? response.value.json : undefined };
+  });
+}
+
+/** The JSON of a plan has neither documents nor secrets. */
+function toMachineJson(one: PlannedMachine): object {
+  const { machine, pin, action, trust, answer, problems, status, volumeRestore } = one;
+  return {
+    role: machine.role,
+    address: pin.address,
+    fingerprint: pin.fingerprint,
+    ...(status.clusterID === undefined ? {} : { clusterID: status.clusterID }),
+    trust: describeTrust(trust),
+    action,
+    ...(answer === undefined ? {} : { answer }),
+    ...(volumeRestore && { volumeData: volumeRestore.plan }),
+    problems: toLines(problems),
+  };
+}
+
+function toPlanJson(plan: ClusterPlan): object {
+  const unlisted = listUnlistedMembers(plan);
+  return {
+    ...(plan.founder === undefined ? {} : { founder: plan.founder }),
+    ...(unlisted.ok && { unlisted: unlisted.value.map(({ name }) => name) }),
+    skipped: listSkippedMachines(plan).map(({ name }) => name),
+    leaving: plan.departures.map(({ name, pin, reset, volumeClaims, volumes, problems }) => ({
+      name,
+      address: pin?.address,
+      reset: reset?.plan,
+      volumeClaims,
+      volumes,
+      problems: toLines(problems),
+    })),
+    steps: isPlanRefused(plan) ? [] : listSteps(plan),
+    problems: toLines(plan.problems),
+  };
+}
