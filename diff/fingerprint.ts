@@ -11,8 +11,10 @@ const SECRET_FIELDS = new Set(SECRET_FIELD_PATTERNS.map((pattern) => pattern.spl
  * hash within minutes.
  */
 export function fingerprintSecret(key: string, secret: string): string {
-  return `hmac-sha256:${createHmac("sha256", key).update(secret).digest("hex").slice(0, 16)}`;
+  return `${SECRET_FINGERPRINT_PREFIX}${createHmac("sha256", key).update(secret).digest("hex").slice(0, 16)}`;
 }
+
+export const SECRET_FINGERPRINT_PREFIX = "hmac-sha256:";
 
 function mapStrings(value: unknown, name: string, replace: (text: string, name: string) => string): unknown {
   if (typeof value === "string") return replace(value, name);

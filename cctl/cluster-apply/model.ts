@@ -1,14 +1,14 @@
 /** The types that `cctl cluster apply` passes from one stage to the next. */
+import type { AddStorageAnswer } from "../../api/arrays.ts";
 import type { PrepareVolumeRestoreBody, VolumeRestorePlan } from "../../api/volume-restore.ts";
 import type { ApplyAnswer, KubernetesNodeChange, ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
-import type { MachineFacts } from "../../config/cluster/render.ts";
-import type { Document } from "../../config/document.ts";
 import { type AppError, flattenError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { NodeApiEndpoint } from "../../lib/core/node-address.ts";
 import type { SecretsByName } from "../actions/secrets.ts";
 import type { NodeClient } from "../client/client.ts";
+import type { RenderedDocument } from "../documents/render.ts";
 import type { ClusterMember, Known, NodeSnapshot, Phase, RunNode } from "../engine/model.ts";
 import type { RollingChangePhase } from "../engine/rolling-change.ts";
 import type { SharedChangePhase } from "../engine/shared-change.ts";
@@ -23,6 +23,7 @@ export interface ApplyRequest {
   /** The path of the cluster file, as typed. */
   readonly file: string;
   readonly isDryRun: boolean;
+  readonly addsStorage: boolean;
   readonly grows: boolean;
   readonly changesTunnels: boolean;
   readonly remove: ReadonlySet<string>;
@@ -63,11 +64,7 @@ export interface InspectedMachine extends FoundMachine, NodeSnapshot {
  */
 export type MachineAction = "set-up" | "continue" | "change" | "none" | "replace" | "move";
 
-export interface RenderedMachine extends InspectedMachine {
-  readonly text: string;
-  readonly document: Document;
-  readonly facts: MachineFacts;
-}
+export type RenderedMachine = InspectedMachine & RenderedDocument;
 
 export interface PlannedMachine extends RenderedMachine {
   readonly action: MachineAction;
@@ -79,6 +76,8 @@ export interface PlannedMachine extends RenderedMachine {
   readonly secrets: SecretsByName;
   /** The reasons for which this machine stops the whole plan. */
   readonly problems: readonly Finding[];
+  /** The running document with only the new storage, and the node's plan for it. `answer` covers the other changes. */
+  readonly storage?: { readonly text: string; readonly plan: AddStorageAnswer };
   /** Present if the action is `move`. */
   readonly move?: MachineMove;
   /** True if the machine has moved, and its pods still use the old address. */
@@ -187,6 +186,7 @@ export type ApplyPhase =
   | MovePhase
   | MachinePhase<"reboot-moved">
   | MachinePhase<"store-secrets">
+  | MachinePhase<"add-storage">
   | MachinePhase<"backup">
   | GrowPhase
   | SharedChangePhase

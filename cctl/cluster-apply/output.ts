@@ -27,6 +27,7 @@ import {
 import { describeUnreachableVolumes } from "./plan/departure-volumes.ts";
 import { listStayingControllers } from "./plan/lint.ts";
 import { canDrain } from "./plan/plan.ts";
+import { changesOnlyStorage } from "./plan/storage.ts";
 
 const SHARED_NAME_NOTE =
   "you already have a cluster of this name, and this plan creates a separate one; to tell them apart, choose another name in cluster.name";
@@ -72,11 +73,13 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
     ...machines.flatMap((one) =>
       (needsFirstBoot(one) && !isResetFirst) || isRefusing(one) ? [formatMachine(one, plan, paint)] : [],
     ),
+    ...listStorageAdditions(plan).map((one) => formatStorage(one, paint)),
     ...(isResetFirst ? [] : formatChanges(accepting, paint)),
     unchanged.length === 0
       ? []
       : [`${plan.nextPlan ? "left for the next plan" : "no change"}: ${formatNamesAndAddresses(unchanged)}`],
     listLeftAlone(plan),
+    listDroppedPeers(plan).map((line) => paint(`warning: ${line}`, "yellow")),
     toLines(plan.problems).map((line) => paint(line, "red")),
     isPlanRefused(plan) ? [] : formatSteps(plan),
   ];
@@ -149,10 +152,23 @@ function formatMachine(one: PlannedMachine, plan: ClusterPlan, paint: Colorizer)
   ];
 }
 
+const listStorageAdditions = ({ phases }: ClusterPlan): readonly PlannedMachine[] =>
+  phases.flatMap((phase) => (phase.kind === "add-storage" ? phase.nodes : []));
+
+function formatStorage(one: PlannedMachine, paint: Colorizer): readonly string[] {
+  const { disks = [], steps = [], consequences = [], warnings = [] } = one.storage?.plan ?? {};
+  const details = [...toLines(warnings), ...steps.map(({ title }) => `- ${title}`), ...consequences];
+  return [
+    `${paint(formatNamesAndAddresses([one]), "bold")}: add storage`,
+    ...indent(disks.map((line) => paint(escapeControlChars(line), "red"))),
+    ...indent(details.map((line) => escapeControlChars(line))),
+  ];
+}
+
 /** Machines whose plans are the same share one section. */
 function formatChanges(machines: readonly PlannedMachine[], paint: Colorizer): readonly (readonly string[])[] {
   const changed = machines.flatMap((one) =>
-    (one.action === "change" || one.action === "move") && one.answer !== undefined
+    (one.action === "change" || one.action === "move") && one.answer !== undefined && !changesOnlyStorage(one)
       ? { ...one, answer: one.answer }
       : [],
   );
@@ -183,6 +199,16 @@ export const formatNodeWarnings = ({ machines }: ClusterPlan): readonly string[]
     return [...secrets, ...drift].map((text) => `${machine.name}: ${escapeControlChars(text, "line-feeds")}`);
   });
 
+export function listDroppedPeers({ machines }: ClusterPlan): readonly string[] {
+  const peers = machines.flatMap(({ droppedPeers = [] }) => droppedPeers);
+  const lines = peers.map(({ name = "a machine that this run does not see", addresses }) =>
+    escapeControlChars(
+      `this plan drops ${name} from the mesh, and so cuts it off if it is running: the file gives ${addresses.join(", ")} to another machine`,
+    ),
+  );
+  return [...new Set(lines)];
+}
+
 /** Lists the machines that the run does not touch although the operator may expect it to. */
 function listLeftAlone(plan: ClusterPlan): readonly string[] {
   const { request, machines, departures } = plan;
@@ -192,11 +218,13 @@ function listLeftAlone(plan: ClusterPlan): readonly string[] {
     ({ machine, status, action, problems }) =>
       isNamedIn(request.replace, machine) && status.bootstrapped && action !== "replace" && problems.length === 0,
   );
+  const mayBeCutOff = (name: string): boolean =>
+    machines.some(({ droppedPeers }) => droppedPeers?.some((peer) => (peer.name?.toLowerCase() ?? name) === name));
   const gone = [...request.remove].filter((name) => departures.every((one) => one.name !== name));
   return [
     ...(unlisted.ok ? unlisted.value : []).map(
       ({ name }) =>
-        `${name} is in the cluster but not in the file, and is left as it is; to remove it: ${request.command} --remove ${name}`,
+        `${name} is in the cluster but not in the file${mayBeCutOff(name) ? "" : ", and is left as it is"}; to remove it: ${request.command} --remove ${name}`,
     ),
     ...(unlisted.ok ? [] : ["warning: failed to list the cluster's members; see cctl status"]),
     ...(skipped.length === 0 ? [] : [`skipped until a run without --skip: ${skipped.join(", ")}`]),
@@ -245,7 +273,9 @@ export const listSteps = ({ phases, nextPlan }: ClusterPlan): readonly string[] 
   phases.flatMap(({ steps }) => steps).concat(nextPlan ? NEXT_PLAN_STEPS[nextPlan] : []);
 
 /** The question repeats what cannot be undone. */
-export function formatQuestion({ cluster, machines, departures, nextPlan }: ClusterPlan): string {
+export function formatQuestion(plan: ClusterPlan): string {
+  const { cluster, machines, departures, nextPlan } = plan;
+  const adding = listStorageAdditions(plan);
   const disks = nextPlan === "reset" ? [] : machines.flatMap(({ answer }) => answer?.firstBoot?.disks ?? []);
   const erased = disks.filter(({ effect }) => effect === "erased").length;
   const reset = departures.filter((one) => one.reset !== undefined);
@@ -253,6 +283,7 @@ export function formatQuestion({ cluster, machines, departures, nextPlan }: Clus
     `Apply this plan to cluster ${cluster.name}`,
     ...(reset.length === 0 ? [] : [`reset ${formatLabels(reset)}`]),
     ...(erased === 0 ? [] : [`erase the data on ${erased} ${erased === 1 ? "disk" : "disks"}`]),
+    ...(adding.length === 0 ? [] : [`write to the listed disks of ${formatLabels(adding)}`]),
   ].join(", and ");
 }
 

@@ -8,12 +8,14 @@ import { withChangeRecord } from "../engine/execute.ts";
 import type { Known } from "../engine/model.ts";
 import { type ReportedMachine, type RunSummary, buildRunReport } from "../engine/report.ts";
 import { mapConcurrently, queryWithDeadline } from "../nodes/many-nodes.ts";
-import { IDENTITY_TIMEOUT_MS } from "../nodes/query-nodes.ts";
 import { printJsonOrYaml } from "../shell/print-response.ts";
 import { withUnsavedNode } from "../store/store.ts";
 import { type ClusterPlan, type PlannedMachine, isNamedIn, listSkippedMachines, listUnlistedMembers } from "./model.ts";
-import { describeTrust, isPlanRefused, listSteps, toLines } from "./output.ts";
+import { describeTrust, isPlanRefused, listDroppedPeers, listSteps, toLines } from "./output.ts";
 import type { ApplySession } from "./session.ts";
+
+/** The run may have failed because a machine is silent, and its report must not wait for that one again. */
+const STATUS_TIMEOUT_MS = 10_000;
 
 export interface ApplyResult {
   readonly text: string;
@@ -58,7 +60,7 @@ async function listReportedMachines(
     const address = pin && getMachineEndpoint(pin);
     if (pin === undefined || address === undefined) return one;
     const store = withUnsavedNode(context.store, { address, pinned: pin });
-    const response = await queryWithDeadline(context, { ...one, withinMs: IDENTITY_TIMEOUT_MS }, async (limited) => {
+    const response = await queryWithDeadline(context, { ...one, withinMs: STATUS_TIMEOUT_MS }, async (limited) => {
       const client = await createNodeClient({ ...limited, store }, pin.address);
       return client.ok ? client.value.get("/v1/node") : client;
     });
@@ -77,6 +79,7 @@ function toMachineJson(one: PlannedMachine): object {
     trust: describeTrust(trust),
     action,
     ...(answer === undefined ? {} : { answer }),
+    ...(one.storage && { storage: one.storage.plan }),
     ...(volumeRestore && { volumeData: volumeRestore.plan }),
     problems: toLines(problems),
   };
@@ -97,6 +100,7 @@ function toPlanJson(plan: ClusterPlan): object {
       problems: toLines(problems),
     })),
     steps: isPlanRefused(plan) ? [] : listSteps(plan),
+    warnings: listDroppedPeers(plan),
     problems: toLines(plan.problems),
   };
 }

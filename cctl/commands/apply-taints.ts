@@ -43,7 +43,7 @@ export async function prepareTaintsStep(
   const hint = `cctl apply ${worker.name} --file ${file ?? "FILE"} --controller ${through ?? "CONTROLLER"}`;
   if (through === undefined) {
     // After the apply, --previous would mean another document, so there would be no command to suggest.
-    if (file === undefined && !flags.has("dry-run")) {
+    if (file === undefined) {
       return fail("needs-controller", "a worker cannot change its own taints; nothing was changed", {
         hint: `cctl apply ${worker.name} --previous --controller CONTROLLER`,
       });

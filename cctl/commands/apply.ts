@@ -39,6 +39,7 @@ import {
 import { controllerFlag, prepareTaintsStep } from "./apply-taints.ts";
 import { selectChartFilesToSend } from "../cli/chart-files.ts";
 import { confirmPlan, runChange } from "../shell/change.ts";
+import { diffClusterFile } from "../documents/report.ts";
 
 const ownPatchFlag: FlagSpec = {
   name: "own-patch",
@@ -83,11 +84,16 @@ export const applyCommands: readonly CctlCommand[] = [
   },
   {
     words: ["diff"],
-    operands: "ADDR",
+    operands: "[ADDR]",
     summary: "Show what an apply would change or, without --file, any drift",
     example: "cctl diff node1 -f node.yaml",
     flags: [
-      { name: "file", short: "f", value: "FILE", help: "Compare with the document in FILE (- for standard input)" },
+      {
+        name: "file",
+        short: "f",
+        value: "FILE",
+        help: "Compare with this document or, without ADDR, cluster file (- for stdin)",
+      },
       ownPatchFlag,
       tunnelFlag,
     ],
@@ -119,12 +125,18 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   // In a dry run the node plans as if it had the secrets, but does not store them.
   const withSecrets = (secrets: SecretsByName): ApplyBody =>
     Object.keys(secrets).length === 0 ? body : { ...body, secrets };
-  const planWith = (secrets: SecretsByName) => client.value.post("/v1/config?dryRun=true", withSecrets(secrets));
+  const isDryRun = args.flags.has("dry-run");
+  const ifMatch = quoteEtag(args.flags.get("if-match"));
+  const planWith = (secrets: SecretsByName) =>
+    client.value.post(
+      "/v1/config?dryRun=true",
+      withSecrets(secrets),
+      isDryRun && ifMatch ? { "If-Match": ifMatch } : {},
+    );
   const firstPlan = await planWith(explicit.value);
   if (!firstPlan.ok)
     return err(explainIfTunnelsUnsupported(explainIfSecretsUnsupported(firstPlan.error, label), client.value));
   const { status, missingSecrets = [] } = firstPlan.value.json;
-  const isDryRun = args.flags.has("dry-run");
   if (!isDryRun && status === "unchanged") {
     const noPendingChange = await refuseIfChangePending(client.value);
     if (!noPendingChange.ok) return noPendingChange;
@@ -150,16 +162,11 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const isUnchanged = plan.status === "unchanged" && names.length === 0;
   if (isDryRun || (isUnchanged && taints.value === undefined)) {
     printResponse(context, planned.value, (answer) => formatApplyPlan(answer, label, context.paint));
-    return ok(cctlExitCodes.done);
+    const allowed = isDryRun ? await predictRefusal(client.value, plan, confirmWithin) : ok(undefined);
+    return allowed.ok ? ok(cctlExitCodes.done) : allowed;
   }
-  const guarded = listLockoutRiskFields(plan);
-  if (guarded.length > 0 && confirmWithin === undefined) {
-    const hint =
-      "pass --confirm-within 2m: the node then rolls back unless you confirm in that time over a new connection";
-    return fail("needs-confirmation", `changing ${guarded.join(", ")} could lock you out; nothing was changed`, {
-      hint,
-    });
-  }
+  const limited = requireTimeLimit(plan, confirmWithin);
+  if (!limited.ok) return limited;
   const secretsNote = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
   const agreed = await confirmPlan(context, {
     text: formatApplyPlan(plan, label, context.paint),
@@ -172,7 +179,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   }
   const keySent = plan.firstBoot && (await sendRecoveryKeyIfNeeded(context, client.value, text.value));
   if (keySent?.ok === false) return keySent;
-  const etag = quoteEtag(args.flags.get("if-match")) ?? planned.value.headers.get("etag") ?? plan.etag;
+  const etag = ifMatch ?? planned.value.headers.get("etag") ?? plan.etag;
   const headers: Readonly<Record<string, string>> = etag === undefined ? {} : { "If-Match": etag };
   const write = () =>
     plan.firstBoot !== undefined
@@ -183,6 +190,37 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (!result.ok) return result;
   const finished = await finishApply(context, args, { client: client.value, plan, outcome: result.value });
   return finished.ok && taints.value !== undefined ? taints.value() : finished;
+}
+
+function requireTimeLimit(plan: ApplyAnswer, confirmWithin: string | undefined): Result<void, AppError> {
+  const guarded = listLockoutRiskFields(plan);
+  if (guarded.length > 0 && confirmWithin === undefined) {
+    const hint =
+      "pass --confirm-within 2m: the node then rolls back unless you confirm in that time over a new connection";
+    return fail("needs-confirmation", `changing ${guarded.join(", ")} could lock you out; nothing was changed`, {
+      hint,
+    });
+  }
+  return ok(undefined);
+}
+
+/** A node plans a dry run even if it would refuse the apply itself. */
+async function predictRefusal(
+  client: NodeClient,
+  plan: ApplyAnswer,
+  confirmWithin: string | undefined,
+): Promise<Result<void, AppError>> {
+  const { firstBoot } = plan;
+  if (firstBoot === undefined) {
+    const limited = requireTimeLimit(plan, confirmWithin);
+    return limited.ok ? refuseIfChangePending(client) : limited;
+  }
+  if (firstBoot.isProvisioning === true)
+    return fail("busy", `${client.label} is being set up, and accepts no document`);
+  if (firstBoot.problems.length > 0) return fail("refused", `${client.label} would refuse this document`);
+  return confirmWithin === undefined
+    ? ok(undefined)
+    : fail("refused", "--confirm-within needs a node in service, because a first boot cannot roll back");
 }
 
 /** Prints the outcome of an apply, or asks whether to keep a change that awaits confirmation. */
@@ -265,6 +303,10 @@ async function followAndPrintResult(
 
 async function diff(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const file = args.flags.get("file");
+  if (args.positionals.length === 0)
+    return file === undefined
+      ? fail("usage", "diff requires ADDR, or --file with a cluster file")
+      : diffClusterFile(context, file);
   const document = file === undefined ? undefined : await readValidatedDocument(context, file, "node in service");
   if (document !== undefined && !document.ok) return document;
   const client = await createNodeClient(context, args.positionals[0] ?? "");

@@ -30,7 +30,7 @@ export const statusCommand: CctlCommand = {
   example: "cctl status node1 --watch",
   flags: [
     clusterFileFlag,
-    { name: "check", help: "Exit 5 unless all nodes are in service, healthy, in-sync and consistent" },
+    { name: "check", help: "Exit 5 unless all nodes are healthy, in-sync, consistent and as in the file" },
     { name: "watch", short: "w", help: "Refresh every 2 seconds" },
     { name: "hardware", help: "Show one node's hardware, and missing drivers and firmware" },
     { name: "document", help: "Print one node's running document, with its secrets hidden" },
@@ -92,11 +92,15 @@ async function showOnce(
   if (context.io.signal.aborted) return fail("interrupted", "interrupted");
   if (results.value.length === 0) return err(NO_KNOWN_NODES_ERROR);
   const differences = showDifferences(context, results.value);
+  const matchesFile =
+    selected.file === undefined ||
+    (await (await import("../documents/report.ts")).showFileDifferences(context, selected.file, results.value));
   for (const nodeResult of results.value) await warnIfRecoveryKeyNotStored(context, nodeResult);
   const failure = summarizeFailures(context, results.value);
   if (failure !== undefined) return err(failure);
   const isGood =
-    !args.flags.has("check") || (differences.length === 0 && reachableNodes(results.value).every(isHealthyAndInSync));
+    !args.flags.has("check") ||
+    (matchesFile && differences.length === 0 && reachableNodes(results.value).every(isHealthyAndInSync));
   return ok(isGood ? cctlExitCodes.done : cctlExitCodes.notWished);
 }
 

@@ -1,5 +1,5 @@
 /** Turns a cluster file into a list of nodes, for the commands that accept one in place of the other. */
-import type { ClusterHub, ClusterMachine } from "../../config/cluster/model.ts";
+import type { ClusterFile, ClusterHub, ClusterMachine } from "../../config/cluster/model.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
@@ -20,6 +20,8 @@ export const listRespondingNodes = (results: readonly NodeStatusResult[]): Param
   );
 
 export interface ClusterFileNodes {
+  readonly path: string;
+  readonly cluster: ClusterFile;
   readonly clusterName: string;
   readonly hub: ClusterHub | undefined;
   readonly record: ClusterRecord;
@@ -53,6 +55,8 @@ export async function readClusterFileNodes(
   else if (followsFileAddresses) machines = await followFileAddresses(context, found.value);
   const expected = { name, hubNetwork: hub?.network, otherRecords: record.listOthers() };
   return ok({
+    path,
+    cluster: cluster.value,
     clusterName: name,
     hub,
     record: record.get(),
@@ -77,6 +81,7 @@ export const notEnrolledError = (names: readonly string[], path: string): AppErr
 export interface SelectedNodes {
   /** The operands, or the addresses of the cluster file's enrolled machines. */
   readonly nodes: readonly string[];
+  readonly file?: ClusterFileNodes;
   /** The pins of those machines. Absent without a cluster file. */
   readonly pins?: readonly PinnedNode[];
   /** Absent without a cluster file. */
@@ -101,6 +106,7 @@ export async function selectNodes(
   const names = machines.flatMap(({ machine, pinned }) => (pinned === undefined ? machine.name : []));
   return ok({
     nodes: machines.flatMap(({ pinned }) => pinned?.address ?? []),
+    file: read.value,
     pins: machines.flatMap(({ pinned }) => pinned ?? []),
     checkIdentities,
     ...(names.length > 0 && { notEnrolled: { names, path } }),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { evaluateMachineHealth } from "../../cctl/cluster-apply/plan/health.ts";
+import { evaluateMachineHealth } from "../../cctl/documents/health.ts";
 import { formatVolumeList } from "../../cctl/output/volume-backup.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { buildPersistentVolume, buildPodWithClaim, serveVolumesApi } from "../../test/support/fake-volumes-api.ts";

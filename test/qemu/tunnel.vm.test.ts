@@ -27,7 +27,10 @@ const [onSite, remote] = [lan.laptop, site.hub.enter];
 const vm = await startVm({
   name: "tunnel",
   memoryMiB: 1536,
-  disks: [{ ...(await createSystemDiskOverlay(await getTestImage(), lan.directory)), bootIndex: 1 }],
+  disks: [
+    { ...(await createSystemDiskOverlay(await getTestImage(), lan.directory)), bootIndex: 1 },
+    { serial: "media", sizeMiB: 128 },
+  ],
   tap: { ...(await lan.addTap()), hasIpxeRom: false },
 });
 afterAll(async () => {
@@ -44,6 +47,8 @@ const hub = {
 };
 const KERNEL_ARGS = { node: { kernelArgs: ["consoleblank=7"] } };
 let publicKey = "";
+/** Added storage stays until a reset, so every later file has it too. */
+let storage = {};
 
 const sh = (script: string): Promise<string> => vm.shell.must(script, SLOW_MS);
 const cctl = (from: NamespacePrefix, line: string) =>
@@ -57,7 +62,7 @@ async function cctlOrThrow(from: NamespacePrefix, line: string): Promise<string>
 
 function writeClusterFile(fields: object, settings: object = {}): void {
   const all = { cluster: { name: "shop" }, firewall: { operators: ["192.0.2.2"] }, ...settings };
-  const machines = [{ name: "till", role: "single", address: LAN_ADDRESS }];
+  const machines = [{ name: "till", role: "single", address: LAN_ADDRESS, document: storage }];
   writeFileSync(join(lan.directory, "shop.yaml"), JSON.stringify({ all, ...fields, machines }));
 }
 
@@ -96,6 +101,24 @@ test("a node enters service without a tunnel", async () => {
   await cctlOrThrow(onSite, `enroll ${LAN_ADDRESS} --code ${code} --fingerprint ${fingerprint} --name till --yes`);
   writeClusterFile({});
   await cctlOrThrow(onSite, "cluster apply -f shop.yaml --yes --timeout 10m");
+});
+
+test("it gets a new disk only with --add-storage, together with the file's other changes", async () => {
+  storage = {
+    disks: [{ name: "media", device: { serial: "media" }, mountPoint: "/srv/media" }],
+    node: { sysctls: { "vm.swappiness": "7" } },
+  };
+  writeClusterFile({});
+  const apply = "cluster apply -f shop.yaml --yes --timeout 10m";
+  expect(await cctl(onSite, apply)).toMatchObject({ exitCode: 1, output: expect.stringContaining("--add-storage") });
+  expect(await cctl(onSite, "diff -f shop.yaml")).toMatchObject({ exitCode: 5 });
+  expect(await cctlOrThrow(onSite, `${apply} --add-storage --dry-run`)).toContain("serial media");
+  expect(await vm.writeCount("media")).toBe(0);
+  expect(await cctlOrThrow(onSite, `${apply} --add-storage`)).toContain("storage added; configuration applied");
+  await sh("mountpoint /srv/media && echo data >/srv/media/precious");
+  expect(await cctlOrThrow(onSite, `${apply} --add-storage`)).toContain("no change");
+  expect(await sh("cat /srv/media/precious /proc/sys/vm/swappiness")).toBe("data\n7");
+  await cctlOrThrow(onSite, "diff -f shop.yaml");
 });
 
 test("it gets its tunnel only with --tunnel, while the hub is down and without a restart of k0s", async () => {

@@ -173,7 +173,7 @@ describe("of two clusters from one template", () => {
 test("two first runs of one file at the same time share one record", async () => {
   await create("a.yaml", "shop", [11, 21]);
   await run("pki issue --name bob --role admin --to /bob");
-  await Promise.all([1, 2].map(() => run("cluster apply -f a.yaml --dry-run --dir /bob")));
+  await Promise.all([1, 2].map(() => run("cluster apply -f a.yaml --no-kubeconfig --dir /bob")));
   expect(hostsIn(await run("cluster shutdown -f a.yaml --dry-run --dir /bob"))).toEqual([21, 11]);
   expect(site.operator.paths("/bob/clusters/")).toEqual(["/bob/clusters/shop.json"]);
 });

@@ -5,12 +5,14 @@ import { JOIN_TOKEN_SECRET } from "../../../config/cluster/render.ts";
 import { parseIp } from "../../../config/ip.ts";
 import { type SecretFileRef, listReferencedSecretFiles } from "../../../config/secret-files.ts";
 import { type AppError, hasErrorCode } from "../../../lib/core/app-error.ts";
+import type { Finding } from "../../../lib/core/finding.ts";
 import { collectResults, ok } from "../../../lib/core/result.ts";
 import { planNodeMove } from "../../actions/move-node.ts";
 import type { SecretsByName } from "../../actions/secrets.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
-import { type ApplyRequest, type PlannedMachine, type RenderedMachine, isNamedIn } from "../model.ts";
+import { stripNodeNameFromError } from "../../store/pins.ts";
+import { type ApplyRequest, type PlannedMachine, type RenderedMachine, isNamedIn, problemFromError } from "../model.ts";
 import { findReachableEndpoint, toGrowFields } from "../plan/grow.ts";
 import {
   type ClusterFacts,
@@ -21,6 +23,7 @@ import {
   planWithoutDryRun,
 } from "../plan/machine.ts";
 import { buildMoveDryRun, planNewAddress } from "../plan/new-address.ts";
+import { type StorageEdit, listNewStorage, requireStorageFlag, splitStorageEdit } from "../plan/storage.ts";
 import { toTunnelFields } from "../plan/tunnel.ts";
 import type { ReadSecret } from "./secrets.ts";
 
@@ -39,9 +42,15 @@ export async function dryRunMachines(
     if (!isNamedIn(request.replace, one.machine)) return dryRunMove(planned, tried.value, request);
     return needsReset(planned, facts) ? prepareReplacement(one, readSecret) : ok(planned);
   };
-  const planned = await mapConcurrently(machines, async (one) => {
+  const planned = await mapConcurrently(machines, async (one): Promise<Known<PlannedMachine>> => {
     const decided = planWithoutDryRun(one, machines, facts);
-    return decided === undefined ? dryRunMachine(one) : ok(decided);
+    if (decided !== undefined) return ok(decided);
+    // A machine that is reset gets its new storage at its first boot.
+    if (listNewStorage(one).length === 0 || isNamedIn(request.replace, one.machine)) return dryRunMachine(one);
+    const edit = splitStorageEdit(one);
+    if (!edit.ok) return ok({ ...one, action: "change", secrets: {}, problems: [problemFromError(edit.error)] });
+    const rest = await dryRunMachine({ ...one, ...edit.value.rest });
+    return rest.ok ? dryRunStorage({ ...rest.value, ...one }, edit.value, readSecret, request) : rest;
   });
   return collectResults(planned);
 }
@@ -114,6 +123,32 @@ async function dryRunMove(one: PlannedMachine, dryRun: DryRun, request: ApplyReq
   if (config?.ok === false) return config;
   const hasMoved = config?.value.json.reasons.some(({ code }) => code === "moved") === true;
   return ok(planNewAddress(one, { ...dryRun, planned, hasMoved }, request));
+}
+
+async function dryRunStorage(
+  one: PlannedMachine,
+  { text, passphrases }: StorageEdit,
+  readSecret: ReadSecret,
+  request: ApplyRequest,
+): Promise<Known<PlannedMachine>> {
+  const action = one.action === "none" ? "change" : one.action;
+  const refuse = (problem: Finding): Known<PlannedMachine> =>
+    ok({ ...one, action, problems: [...one.problems, problem] });
+  if (!request.addsStorage) return refuse(requireStorageFlag(one, request));
+  // The node plans no disks while its move awaits confirmation. The plan after the move does.
+  if (one.move?.kind === "unconfirmed") return ok(one);
+  const secrets = await readSecrets(passphrases, readSecret);
+  if (!secrets.ok) return secrets;
+  const planned = await one.client.post("/v1/disks/add?dryRun=true", { document: text });
+  if (!planned.ok && isRequestFailure(planned.error)) return planned;
+  if (!planned.ok) return refuse(problemFromError(stripNodeNameFromError(one.client.label, planned.error)));
+  return ok({
+    ...one,
+    action,
+    storage: { text, plan: planned.value.json },
+    secrets: { ...one.secrets, ...secrets.value },
+    problems: [...one.problems, ...lintMissingSecrets(passphrases, secrets.value)],
+  });
 }
 
 /** A reset erases the machine's secrets, so all of them must be at hand before it starts. */

@@ -12,7 +12,7 @@ import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { formatOperationProgress } from "../../shell/follow.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
 import type { FoundMachine, InspectedMachine } from "../model.ts";
-import { longestAddonTimeoutMs } from "../plan/health.ts";
+import { longestAddonTimeoutMs } from "../../documents/health.ts";
 import type { ApplySession } from "../session.ts";
 
 /** An apply may wait twelve minutes for Helm, after it has restarted k0s. */

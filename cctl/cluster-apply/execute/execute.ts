@@ -11,6 +11,7 @@ import { MAX_CONCURRENT_NODES, mapConcurrently } from "../../nodes/many-nodes.ts
 import type { ApplyPhase, ClusterPlan, MachinePhase, RollBackPhase } from "../model.ts";
 import { listStayingControllers } from "../plan/lint.ts";
 import type { ApplySession } from "../session.ts";
+import { executeStorageAdditions } from "./add-storage.ts";
 import { runFirstBoots } from "./first-boots.ts";
 import { backUpControllers, growCluster } from "./grow.ts";
 import { executeMoves, executeReboots } from "./move-machines.ts";
@@ -37,6 +38,7 @@ export function executeClusterPlan(session: ApplySession, plan: ClusterPlan): Pr
     move: (run, phase) => executeMoves(session, run, phase),
     "reboot-moved": executeReboots,
     "store-secrets": storeSecrets,
+    "add-storage": executeStorageAdditions,
     backup: backUpControllers,
     grow: growCluster,
     "shared-change": executeSharedChange,

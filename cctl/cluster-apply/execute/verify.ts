@@ -12,7 +12,7 @@ import {
   listAddonDifferences,
   type HealthEvaluation,
   evaluateMachineHealth,
-} from "../plan/health.ts";
+} from "../../documents/health.ts";
 import type { ClusterPlan, PlannedMachine } from "../model.ts";
 import { type ApplySession, findCurrentClient, interruptedFailure } from "../session.ts";
 

@@ -17,6 +17,7 @@ import { changesOnlyNode, updateKubernetesNodes } from "./labels.ts";
 import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
 import { moveMachines, openFirewalls, rebootMovedMachines } from "./move.ts";
 import { type InterimDocuments, planInterimDocuments } from "./pulls.ts";
+import { addStorage, changesOnlyStorage } from "./storage.ts";
 import { toTunnelFields } from "./tunnel.ts";
 
 const DEFAULT_BATCH_SIZE = 10;
@@ -41,6 +42,7 @@ export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
     backUpBeforeGrowth(snapshot),
     // Nodes in service change first, so that they know a new machine as a peer and agree with it on shared settings.
     storeSecrets(snapshot),
+    addStorage(snapshot),
     ...changeMachinesInService(snapshot),
     joinNewMachines(snapshot),
     updateKubernetesNodes(snapshot),
@@ -156,7 +158,9 @@ function changeDocuments(snapshot: ClusterSnapshot, interim?: InterimDocuments):
     !changesSharedSettings(one) || one.answer?.fields.some((field) => !changesClusterContent([field])) === true;
   const isGrowing = takesPartInGrowth(snapshot);
   const changed = machines.filter(
-    (one) => (one.action === "change" && hasOwnChange(one) && !changesOnlyNode(one)) || isGrowing(one),
+    (one) =>
+      (one.action === "change" && hasOwnChange(one) && !changesOnlyNode(one) && !changesOnlyStorage(one)) ||
+      isGrowing(one),
   );
   const all = toNodeChanges(snapshot, changed, (one) => ({
     document: interim?.get(one) ?? one.text,

@@ -1,10 +1,10 @@
 /** Decides which of a machine's failed health checks fail `cctl cluster apply`, and which are only warnings. */
-import type { NodeAnswer } from "../../../api/wire.ts";
-import type { Document } from "../../../config/document.ts";
-import { getValueAtPath } from "../../../config/path.ts";
-import { parseDuration } from "../../../config/duration.ts";
-import { isOtherChartVersion } from "../../../k0s/charts/model.ts";
-import { usesCni } from "../../../k0s/pod-network.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
+import type { Document } from "../../config/document.ts";
+import { getValueAtPath } from "../../config/path.ts";
+import { parseDuration } from "../../config/duration.ts";
+import { isOtherChartVersion } from "../../k0s/charts/model.ts";
+import { usesCni } from "../../k0s/pod-network.ts";
 
 /** Without these, the machine does not do its part in the cluster, no matter since when they have failed. */
 const MEMBERSHIP_CHECKS = /^(?:k0s|node|address|cluster|virtual address|stood down|overlay .*)$/;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import type { NodeAnswer } from "../../../api/wire.ts";
-import type { Document } from "../../../config/document.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
+import type { Document } from "../../config/document.ts";
 import { canRunPods, evaluateAddons, evaluateMachineHealth } from "./health.ts";
 
 const statusWith = (failed: readonly string[], more: object = {}) =>
