@@ -1,6 +1,7 @@
 /** Compares a cluster file with its machines. It claims nothing, and changes neither a machine nor the store. */
 import type { NodeAnswer } from "../../api/node.ts";
 import { isControllerMachine } from "../../config/cluster/model.ts";
+import { findDocumentMeshAddress } from "../../config/cluster/render.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { diffFields } from "../../diff/fields.ts";
 import { alignEquivalentFields } from "../../diff/same-meaning.ts";
@@ -17,7 +18,7 @@ import type { NodeStatusResult } from "../nodes/query-nodes.ts";
 import { findChangedSecretWarnings } from "../output/plan.ts";
 import { canRunPods, evaluateAddons } from "./health.ts";
 import { fillHiddenValues } from "./hidden-values.ts";
-import { type RenderedDocument, type SeenMachine, renderClusterDocuments } from "./render.ts";
+import { type RenderedDocument, type SeenMachine, findRunningMesh, renderClusterDocuments } from "./render.ts";
 
 export interface MachineComparison {
   readonly label: string;
@@ -125,11 +126,13 @@ function renderForComparison(
     address: machine.address ?? pinned?.address,
     isController: isControllerMachine(machine),
   }));
-  const meshKeys = machines.map(
-    ({ status, label }) =>
-      status.overlay.find(({ name }) => name === cluster.mesh?.interface)?.publicKey ??
-      record.machines[label]?.meshPublicKey,
-  );
+  const peers = machines.flatMap((one) => findRunningMesh(cluster, one)?.peers ?? []);
+  // The status omits an overlay that the node failed to inspect. Its peers still know its key.
+  const meshKeys = machines.map(({ status, current }) => {
+    const reported = status.overlay.find(({ name }) => name === cluster.mesh?.interface)?.publicKey;
+    const address = current && findDocumentMeshAddress(cluster, current.document);
+    return reported ?? peers.find(({ allowedIPs }) => allowedIPs.some((ip) => ip.startsWith(`${address}/`)))?.publicKey;
+  });
   const absent = unlisted.ok ? [...unlisted.value, ...skipped] : undefined;
   const site = { cluster, record: { get: () => record } };
   return renderClusterDocuments(site, machines, { founder: undefined, meshKeys, skipped, absent, leaving: [] });

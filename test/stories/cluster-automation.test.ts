@@ -70,7 +70,9 @@ test("a machine that a dry run has claimed needs no second look at its console, 
 test("cctl apply --dry-run fails if the first boot would refuse the document", async () => {
   const node = await site.boot("c1", 11);
   const problems = [{ severity: "error", code: "no-disk", path: "disks", message: "no such disk" }];
-  Object.assign(node.services, { planFirstBoot: async () => ({ isLive: false, disks: [], warnings: [], problems }) });
+  Object.assign(node.services, {
+    planFirstBoot: async () => ({ isLive: false, willInstall: false, disks: [], warnings: [], problems }),
+  });
   site.operator.put("node.yaml", "role: single\n");
   expect(await site.cctl(`apply ${node.address} -f node.yaml --dry-run`)).toMatchObject({
     status: 1,
