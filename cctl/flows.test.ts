@@ -158,8 +158,8 @@ applied: restarted k0scontroller
     expect(result.err).toContain("a change that is awaiting confirmation (operation op1)");
     expect(result.err).toContain("cctl cancel node1 op1");
     expect(listReceivedRequests(peer)).not.toContain("POST /v1/config");
-    // A dry run is still allowed: it compares against the recorded document and changes nothing.
-    expect((await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--dry-run"])).status).toBe(0);
+    const dryRun = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--dry-run"]);
+    expect(dryRun).toMatchObject({ status: 1, out: expect.stringContaining("unchanged"), err: result.err });
   });
 
   test("a rolled-back operation fails with the node's reason", async () => {

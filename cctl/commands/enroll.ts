@@ -217,9 +217,13 @@ async function sendDocumentAfterClaim(
 }
 
 /** Sends the claim, and prompts for the claim code if `claim` has none. The caller pins the node. */
-export async function claimNode(context: CctlContext, claim: Claim): Promise<Result<NodeHttpResponse, AppError>> {
+export async function claimNode(
+  context: CctlContext,
+  claim: Claim,
+  decideBootstrap = (plan: string) => confirmBootstrap(context, plan),
+): Promise<Result<NodeHttpResponse, AppError>> {
   const code = await readClaimCode(context, claim.code);
-  return code.ok ? sendClaim(context, { ...claim, code: code.value }, (plan) => confirmBootstrap(context, plan)) : code;
+  return code.ok ? sendClaim(context, { ...claim, code: code.value }, decideBootstrap) : code;
 }
 
 /** `decideBootstrap` is given the node's account of a document of its own, which the claim would start. */

@@ -81,7 +81,7 @@ test("no disk is written if any part of the file is refused, or if the disk plan
   const vault = { ...diskOn("BLANK"), unlock: "passphrase", passphraseFrom: { file: "/etc/corium/secrets/vault" } };
   for (const [document, reason] of [
     [{ disks: [diskOn("A")] }, "wipe"],
-    [{ disks: [diskOn("BLANK")], network: { podCIDR: "10.99.0.0/16" } }, "network.podCIDR"],
+    [{ disks: [diskOn("BLANK")], network: { podCIDR: "10.200.0.0/16" } }, "network.podCIDR"],
     [{ luks: [vault] }, "needs the secret vault"],
   ] as const) {
     write(document);

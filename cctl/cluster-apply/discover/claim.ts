@@ -18,6 +18,7 @@ import type { Known } from "../../engine/model.ts";
 import { proveBootedFromMedia } from "../../media/prove.ts";
 import { listReportedMacs } from "../../nodes/identity.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
+import { askYesNo } from "../../shell/confirmation-prompt.ts";
 import { obtainVerifiedFingerprint } from "../../shell/fingerprint.ts";
 import { type MachineClaim, readClaims, replaceClaims } from "../../store/claims.ts";
 import { findRecordedPin } from "../../store/cluster-select.ts";
@@ -235,9 +236,14 @@ async function claimIfUnclaimed(
   if (!authority.ok) return authority;
   const { io } = context;
   if (io.ask !== undefined) io.err(`${machine.name} is not claimed yet.\n`);
-  // `--yes` agrees to the plan, not to a node setting itself up from a document of its own before there is a plan.
   const claim = { address, fingerprint: pin.fingerprint, operatorCa: authority.value };
-  const claimed = await claimNode({ ...context, hasYesFlag: false }, claim);
+  // `--yes` agrees to the plan, not to a node setting itself up from a document of its own before there is a plan.
+  const claimed = await claimNode(context, claim, async (plan) => {
+    if (io.ask === undefined) return fail("would-bootstrap", plan);
+    io.err(`${plan}\n`);
+    const agreed = await askYesNo(context, "Claim the node and let it set itself up as described");
+    return agreed ? ok(undefined) : fail("declined", "not confirmed; the node was not claimed");
+  });
   if (claimed.ok) {
     report(machine.name, "claimed");
     return ok(true);
