@@ -124,8 +124,11 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
     waitMs,
     report,
   };
-  const result = await applyClusterFile(session, options.value).finally(() => netboot.value?.close());
-  return reportRun(session, result);
+  try {
+    return await reportRun(session, await applyClusterFile(session, options.value));
+  } finally {
+    await netboot.value?.close();
+  }
 }
 
 async function readOptions(context: CctlContext, { flags }: ParsedArguments): Promise<Result<ApplyOptions, AppError>> {

@@ -290,6 +290,7 @@ export function formatQuestion(plan: ClusterPlan): string {
 function formatSteps(plan: ClusterPlan): readonly string[] {
   const steps = listSteps(plan).map((step, at) => `  ${at + 1}. ${escapeControlChars(step)}`);
   const losesQuorum =
-    listStayingControllers(plan).length === 2 && plan.phases.some(({ stops = [] }) => stops.length > 0);
+    listStayingControllers(plan).length === 2 &&
+    plan.phases.some(({ stops }) => stops !== "checked-by-node" && stops.length > 0);
   return steps.length === 0 ? [] : ["steps:", ...steps, ...(losesQuorum ? [TWO_CONTROLLERS_NOTE] : [])];
 }

@@ -37,7 +37,7 @@ async function createCluster() {
   };
   Object.assign(services, { diskAdditions });
   // The disks have a host of their own, but the story's node checks the files that describe them.
-  const writeFile = host.files.write;
+  const writeFile = host.files.write.bind(host.files);
   const writeBoth: typeof writeFile = async (...args) => (await machine.files.write(...args), writeFile(...args));
   Object.assign(host.files, { write: writeBoth });
   const listWritten = () => layer.disks.filter(({ writes }) => writes > 0).map(({ serial }) => serial);
@@ -88,7 +88,7 @@ test("no disk is written if any part of the file is refused, or if the disk plan
     expect(await apply("--add-storage --yes")).toMatchObject({ status: 1, out: expect.stringContaining(reason) });
   }
   write({ disks: [{ ...diskOn("BLANK"), wipe: true }] });
-  const { plan } = diskAdditions;
+  const plan = diskAdditions.plan.bind(diskAdditions);
   const serials = ["BLANK", "C"];
   const findOtherDisk: typeof plan = (request) =>
     plan({ ...request, text: request.text.replace("BLANK", serials.shift() ?? "C") });
