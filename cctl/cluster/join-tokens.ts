@@ -15,7 +15,7 @@ type TokenResult = Promise<Result<string, AppError>>;
 
 /** Asks each controller in turn. One whose etcd members have just changed may briefly be unable to respond. */
 export async function createJoinToken(
-  { clock, io }: CctlContext,
+  { clock, io, notify }: CctlContext,
   issuers: readonly NodeClient[],
   role: JoinRole,
   signal: AbortSignal = io.signal,
@@ -27,6 +27,8 @@ export async function createJoinToken(
       if (response.ok) return ok(response.value.json.token);
       cause = response.error;
     }
+    if (cause.code === "unreachable")
+      notify(`no controller could create a join token; waiting up to ${POLLING.timeoutMs / 60_000} min for one`);
     return fail(cause.code, "failed to create a join token", { cause });
   };
   return pollUntil(clock, { ...POLLING, signal }, askAll, (one) => one.ok);
