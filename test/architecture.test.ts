@@ -235,6 +235,24 @@ const sources = await readSources();
 const zones = parseZones(await Bun.file(join(root, "docs/architecture.md")).text());
 const fakeSources = (entries: Record<string, string>): Sources => new Map(Object.entries(entries));
 
+/** These prompt for a value, or offer a choice besides the plan. None of them confirms a plan that way. */
+const otherPrompts = [
+  "cctl/actions/confirm.ts",
+  "cctl/actions/secrets.ts",
+  "cctl/cluster-apply/discover/claim.ts",
+  "cctl/commands/encryption/unlock.ts",
+  "cctl/commands/enroll.ts",
+];
+
+function findPromptsOutsideShell(all: Sources): string[] {
+  const confirmation = /\brequire(?:UserConfirmation|TypedWord)\b|\[y\/N\]/;
+  const prompt = /\bask(?:YesNo)?(?:\?\.)?\(/;
+  return [...all]
+    .filter(([file]) => /^cctl\/(?!shell\/|ui\/page\/)/.test(file) && !isTest(file))
+    .filter(([file, text]) => confirmation.test(text) || (prompt.test(text) && !otherPrompts.includes(file)))
+    .map(([file]) => file);
+}
+
 describe("architecture", () => {
   test("parses the table of zones", () => {
     expect(zones.map(({ name }) => name)).toEqual(["base", "tools", "shared", "node", "client", "build"]);
@@ -403,6 +421,17 @@ describe("architecture", () => {
     ]);
     expect(sources.has("cctl/standalone.main.ts")).toBe(true);
     expect(findNodeIncompatibilities(sources, "cctl/standalone.main.ts")).toEqual([]);
+  });
+
+  test("only the command shell asks for confirmation", () => {
+    const faults = fakeSources({
+      "cctl/a.ts": "await requireUserConfirmation(context, question);\n",
+      "cctl/b.ts": 'await io.ask?.("Erase? [y/N] ");\n',
+      "cctl/c.ts": "await askYesNo(context, question);\n",
+      "cctl/shell/d.ts": "await ask(question);\n",
+    });
+    expect(findPromptsOutsideShell(faults)).toEqual(["cctl/a.ts", "cctl/b.ts", "cctl/c.ts"]);
+    expect(findPromptsOutsideShell(sources)).toEqual([]);
   });
 
   test("only the runner begins, steps and ends operations", () => {

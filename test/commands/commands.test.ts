@@ -1,0 +1,134 @@
+/** Holds every command to the same rules for plans, dry runs, silent nodes and JSON output. */
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { type CctlCommand, clusterFileFlag } from "../../cctl/cli/context.ts";
+import { requiredClusterFileFlag } from "../../cctl/cli/required-cluster-file.ts";
+import { cctlCommands, parseCctlCommandLine } from "../../cctl/command-table.ts";
+import { type Scene, runCommand } from "./run-command.ts";
+import { CHANGING_COMMANDS, LOCAL_COMMANDS, READING_COMMANDS } from "./table.ts";
+
+setDefaultTimeout(120_000);
+
+/** The time for the requests around a stated wait to time out. A command that states none must end within it. */
+const CONNECTION_ATTEMPTS_MS = 90_000;
+
+const nameOf = ({ words }: CctlCommand): string => words.join(" ");
+const hasDryRun = ({ flags }: CctlCommand): boolean => flags.some(({ name }) => name === "dry-run");
+
+function findCommand(line: string): CctlCommand {
+  const parsed = parseCctlCommandLine(line.split(" "));
+  if (parsed.ok && "command" in parsed.value) return parsed.value.command;
+  throw new Error(`invalid command line: ${line}`);
+}
+
+test("every command is listed in table.ts, and each one with a dry run has a row", () => {
+  const changing = new Set(CHANGING_COMMANDS.map(({ line }) => nameOf(findCommand(line))));
+  expect([...changing, ...READING_COMMANDS, ...LOCAL_COMMANDS].toSorted()).toEqual(cctlCommands.map(nameOf).toSorted());
+  expect(cctlCommands.filter((command) => hasDryRun(command) && !changing.has(nameOf(command)))).toEqual([]);
+});
+
+describe.each(CHANGING_COMMANDS.map((row) => [row.line.replace(/SHA256:\S+|\S+=/, "…"), row] as const))(
+  "%s",
+  (_, row) => {
+    const { line, plan, question, plansWith, refusals = [] } = row;
+    const asks = plan !== undefined || question !== undefined;
+
+    if (asks) {
+      test("shows its plan before it asks in each output format, and changes nothing if declined", async () => {
+        for (const format of ["text", "json", "yaml"]) {
+          const { beforeQuestion, status, writes, all } = await runCommand(`${line} -o ${format}`, {
+            ...row,
+            reply: "n",
+          });
+          expect(beforeQuestion, all).toBeDefined();
+          expect(beforeQuestion?.all, format).toContain(plan ?? "");
+          expect(beforeQuestion?.question).toContain(question ?? "");
+          if (format !== "text") expect(beforeQuestion?.out).toBe("");
+          expect({ status, writes }).toEqual({ status: 1, writes: plansWith === undefined ? [] : [plansWith] });
+        }
+      });
+    }
+
+    if (hasDryRun(findCommand(line))) {
+      test("a dry run asks nothing and writes nothing", async () => {
+        const run = await runCommand(`${line} --dry-run`, row);
+        const { status, beforeQuestion, writes, changedFiles } = run;
+        expect({ status, beforeQuestion, writes, changedFiles }, run.all).toEqual({
+          status: 0,
+          beforeQuestion: undefined,
+          writes: [],
+          changedFiles: [],
+        });
+        expect(run.out).toContain(plan ?? "");
+      });
+
+      test("a dry run fails where the real run is refused", async () => {
+        const declined = { ...row, reply: "n" };
+        const { reads } = await runCommand(asks ? line : `${line} --dry-run`, declined);
+        for (const refusedRoute of new Set(reads)) {
+          const dryRun = await runCommand(`${line} --dry-run`, { ...row, refusedRoute });
+          if (dryRun.status !== 0) continue;
+          expect(refusedRoute).not.toEndWith(" dry-run");
+          const real = await runCommand(line, { ...declined, refusedRoute });
+          expect(real.beforeQuestion ?? real.writes[0], `${refusedRoute}\n${real.all}`).toBeDefined();
+        }
+        for (const refusal of refusals) {
+          const { status, writes, all } = await runCommand(`${refusal.line ?? line} --dry-run`, { ...row, ...refusal });
+          expect({ status, writes }, all).toEqual({ status: 1, writes: [] });
+        }
+      });
+    }
+
+    test("ends within the time that it states when the nodes go silent, and is never mute", async () => {
+      for (const silentFrom of ["the start", "the main write", "the response to the main write"] as const) {
+        const { status, all, writes, beforeQuestion, silentMs, longestMuteMs } = await runCommand(line, {
+          ...row,
+          silentFrom,
+        });
+        const transcript = `silent from ${silentFrom}\n${all.replaceAll(/.*still running.*\n/g, "")}`;
+        const statedMs = Math.max(
+          0,
+          ...[...all.matchAll(/up to (\d+) ?m/g)].map(([, minutes]) => Number(minutes) * 60_000),
+        );
+        expect(silentMs, transcript).toBeLessThanOrEqual(statedMs + CONNECTION_ATTEMPTS_MS);
+        expect(longestMuteMs).toBeLessThanOrEqual(30_000);
+        if (silentFrom !== "the start") expect(writes, transcript).toContain(row.mainWrite ?? writes[0] ?? "a write");
+        // After its response, a node may have nothing more to report.
+        if (silentFrom !== "the response to the main write") expect(status, transcript).not.toBe(0);
+        if (!asks) expect(beforeQuestion).toBeUndefined();
+      }
+    });
+  },
+);
+
+/** `status` has always printed one object for each node, and `ui` is a server. */
+const clusterFileCommands = cctlCommands
+  .filter(
+    (command) =>
+      [clusterFileFlag, requiredClusterFileFlag].some((flag) => command.flags.includes(flag)) ||
+      nameOf(command) === "diff",
+  )
+  .filter((command) => !["status", "ui"].includes(nameOf(command)));
+
+test.each(clusterFileCommands.map((command) => [nameOf(command), command] as const))(
+  "%s prints exactly one JSON object for a cluster file, whatever happens",
+  async (name, command) => {
+    const row = CHANGING_COMMANDS.find(({ line }) => line.startsWith(name));
+    const file = `-f /cluster.yaml${name === "cluster render" ? " --out /documents" : ""}`;
+    const runs: readonly (readonly [string, Scene])[] = [
+      ["-f /invalid.yaml", {}],
+      [hasDryRun(command) ? `${file} --dry-run` : file, {}],
+      [file, {}],
+      [file, { reply: "n" }],
+      [file, { refusedRoute: "GET /v1/node" }],
+      [file, { nodes: ["n1", "n2"], reply: "n" }],
+      [file, { silentFrom: "the start" }],
+      [file, { silentFrom: "the response to the main write" }],
+    ];
+    for (const [flags, scene] of runs) {
+      const { out, all, status } = await runCommand(`${name} ${flags} -o json`, { ...row, ...scene });
+      const transcript = `${flags} ${JSON.stringify(scene)}\n${all.slice(-1000)}`;
+      expect(out, transcript).toMatch(/^\{.*\}\n$/);
+      if (status !== 0 && status !== 5) expect(JSON.parse(out), transcript).toHaveProperty("error.code");
+    }
+  },
+);
