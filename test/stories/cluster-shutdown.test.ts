@@ -280,7 +280,9 @@ describe("a cluster file in place of a list of nodes", () => {
       expect(hostnamesOf(await cctl(line))).toEqual(["w2", "c1"]);
     writeClusterFile({ names: ["c1"], more: NEW_MACHINE });
     const result = await cctl("status /site.yaml");
-    expect(result.out).toMatch(/w9 is not enrolled yet\n +hint: cctl cluster apply -f \/site\.yaml\n$/);
+    expect(result.out).toMatch(
+      /w9 is not enrolled yet\n +hint: cctl cluster apply -f \/site\.yaml\n\n(\w+: in the cluster, but not in the file\n){4}to see the plan: .*\n$/,
+    );
     expect(result.status).toBe(1);
   });
 
