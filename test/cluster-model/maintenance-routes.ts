@@ -89,7 +89,7 @@ function bootRelease(request: ModelRequest): Reply {
     const { failedAtMs } = cluster;
     powerOff(cluster, machine);
     cluster.failedAtMs = failedAtMs;
-    await work(cluster, machine, DURATIONS_MS.reboot);
+    await work(cluster, machine, DURATIONS_MS.controllerRestart);
     powerOn(machine);
   };
   void reboot();

@@ -25,7 +25,8 @@ function rotate({ operator, cluster }: Site, words: string, machines: readonly M
 /** Each function creates the need for its command. */
 export const MAINTENANCE = {
   renewal: (_site, file) => {
-    const machines = listMachines(file, "controller");
+    // Every machine acts as if it had a kubelet, so that most clusters have several controllers to restart.
+    const machines = listMachines(file);
     for (const [at, machine] of machines.entries()) machine.kubeletCertificate = at % 2 === 0 ? "expiring" : "expired";
     return {
       command: "pki renew-kubelet -f cluster.yaml",

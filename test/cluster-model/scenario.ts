@@ -120,12 +120,26 @@ async function failAddonUpgrade(scenario: Scenario): Promise<void> {
 async function maintain(scenario: Scenario, maintenance: Maintenance): Promise<void> {
   const { time } = scenario.site.cluster;
   [scenario.maintenance, scenario.command] = [maintenance, maintenance.command];
-  if (scenario.dice.chance(40)) takeDown(scenario);
-  await runWithBadLuck(scenario);
+  if (scenario.dice.chance(25)) takeDown(scenario);
+  await (scenario.dice.chance(50) ? runWithBadLuck(scenario) : runWhileControllerDies(scenario));
   const { status } = await run(scenario);
   repair(scenario);
   await time.runUntil(time.sleep(120 * 60_000));
   if (status !== 0 && (await run(scenario)).status !== 0) failWith(scenario, ["no success after the repair"]);
+}
+
+/** A controller whose turn comes late dies during the first restart, so only the quorum check can prevent the second. */
+async function runWhileControllerDies(scenario: Scenario): Promise<void> {
+  const { cluster } = scenario.site;
+  const members = [...cluster.etcd];
+  let hasStruck = false;
+  await run(scenario, ({ machine, route, isWrite }) => {
+    const victim = members.at(machine === members[0] ? -1 : 0);
+    if (hasStruck || victim === undefined || !isWrite || !/(config|certificate|apply)$/.test(route)) return undefined;
+    hasStruck = true;
+    scenario.story.push(`# ${victim.name} loses power`);
+    return void powerOff(cluster, victim);
+  });
 }
 
 function failWith({ story }: Scenario, violations: readonly string[]): never {
