@@ -138,7 +138,8 @@ async function runWhileControllerDies(scenario: Scenario): Promise<void> {
     if (hasStruck || victim === undefined || !isWrite || !/(config|certificate|apply)$/.test(route)) return undefined;
     hasStruck = true;
     scenario.story.push(`# ${victim.name} loses power`);
-    return void powerOff(cluster, victim);
+    powerOff(cluster, victim);
+    return undefined;
   });
 }
 
