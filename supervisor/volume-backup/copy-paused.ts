@@ -13,7 +13,7 @@ import type { ResticBackupRequest, ResticBackupSummary, ResticRepository } from 
 import { runGuarded } from "./guard.ts";
 import { type CopyConsistency, toStagePath } from "./model.ts";
 import type { FindStageShortage } from "./stage-space.ts";
-import { fillStage, type ListedFile, listFiles, removeStages } from "./stage.ts";
+import { fillStage, measureChangedBytes, removeStages } from "./stage.ts";
 
 export interface StagingPorts {
   readonly findShortage: FindStageShortage;
@@ -58,11 +58,8 @@ export async function createCompleteSnapshot(
 }
 
 /** Staging writes and reads the whole volume again, which is not worth it for a thousandth of its size. */
-function isQuiet(files: readonly ListedFile[], usedBytes: number, nowMs: number): boolean {
-  const recent = files.filter(({ changedAtMs }) => changedAtMs > nowMs - RECENT_MS);
-  const recentBytes = recent.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-  return recentBytes <= Math.min(Math.max(MIB, usedBytes / 1000), 32 * MIB);
-}
+const isQuiet = (changedBytes: number, usedBytes: number): boolean =>
+  changedBytes <= Math.min(Math.max(MIB, usedBytes / 1000), 32 * MIB);
 
 export async function copyPaused(
   host: Host,
@@ -84,13 +81,12 @@ export async function copyPaused(
   };
   const shortage = await staging.findShortage(usedBytes);
   if (shortage !== undefined) return fallBack(shortage);
-  let files = await listFiles(host, request.path, repository.signal);
-  if (files.ok && isQuiet(files.value, usedBytes, host.clock.nowMs())) {
+  const changed = await measureChangedBytes(host, request.path, host.clock.nowMs() - RECENT_MS, repository.signal);
+  if (changed.ok && isQuiet(changed.value, usedBytes)) {
     const copied = await copyInPause(Math.min(maxPauseMs, QUIET_PAUSE_MS));
     if (copied.ok || copied.error.code !== "timeout") return copied;
-    files = await listFiles(host, request.path, repository.signal);
   }
-  const staged = files.ok ? await copyThroughStage(host, repository, request, options, files.value) : files;
+  const staged = changed.ok ? await copyThroughStage(host, repository, request, options) : changed;
   if (staged.ok) return staged;
   if (repository.signal?.aborted === true) return fail("stopped", "the copy was stopped");
   return staged.error.code === "exec" ? fallBack(staged.error) : staged;
@@ -102,7 +98,6 @@ async function copyThroughStage(
   repository: ResticRepository,
   request: ResticBackupRequest,
   { maxPauseMs, staging }: PausedCopyOptions,
-  files: readonly ListedFile[],
 ): Copied {
   const { path } = request;
   staging.record(true);
@@ -111,7 +106,7 @@ async function copyThroughStage(
     () => staging.findShortage(0),
     async (isFull): Copied => {
       const signal = AbortSignal.any([isFull, repository.signal ?? isFull]);
-      const filled = await fillStage(host, { path, files, maxPauseMs }, signal);
+      const filled = await fillStage(host, { path, maxPauseMs }, signal);
       if (!filled.ok)
         return filled.error.code === "timeout"
           ? fail("exec", "the local copy did not finish within the pause")
