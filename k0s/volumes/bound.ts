@@ -39,14 +39,27 @@ export async function listBoundVolumes(host: Host): Promise<Result<readonly Boun
 /** Lists the volumes of all nodes with their pods. Runs on a controller. */
 export async function listBoundVolumesWithPods(host: Host): Promise<Result<readonly BoundVolumeWithPods[], AppError>> {
   const volumes = await listBoundVolumes(host);
-  if (!volumes.ok) return volumes;
-  const pods = volumes.value.length === 0 ? ok([]) : await listAllPages(host, "/api/v1/pods", summarizePod);
+  return volumes.ok ? addPods(host, volumes.value) : volumes;
+}
+
+/** Adds its pods to each bound volume among `volumes`. Runs on a controller. */
+export const findPodsOfVolumes = (host: Host, volumes: readonly PersistentVolume[]): ReturnType<typeof addPods> =>
+  addPods(
+    host,
+    volumes.flatMap((volume) => toBoundVolume(volume) ?? []),
+  );
+
+async function addPods(
+  host: Host,
+  volumes: readonly BoundVolume[],
+): Promise<Result<readonly BoundVolumeWithPods[], AppError>> {
+  const pods = volumes.length === 0 ? ok([]) : await listAllPages(host, "/api/v1/pods", summarizePod);
   if (!pods.ok) return pods;
   const listUsers = (claim: string): readonly string[] =>
     pods.value.flatMap(({ id, isExpected, claims }) =>
       isExpected && claims.includes(claim) ? id.replace("Pod ", "") : [],
     );
-  return ok(volumes.value.map((volume) => ({ ...volume, pods: listUsers(volume.name) })));
+  return ok(volumes.map((volume) => ({ ...volume, pods: listUsers(volume.name) })));
 }
 
 /** Returns undefined if the object does not exist, or if no pod on this node uses it any more. */

@@ -66,14 +66,15 @@ export function locatePersistentVolume({ spec }: PersistentVolume): NodeVolume |
   return path === undefined || node === undefined || otherNodes.length > 0 ? undefined : { path, node };
 }
 
-/** Lists the provisioner's volumes on all nodes, except those that it is about to delete. */
+/** Selects the provisioner's volumes, except those that it is about to delete. */
+export const selectClusterVolumes = (volumes: readonly PersistentVolume[]): readonly NodeVolume[] =>
+  volumes
+    .filter(({ spec, status }) => status?.phase !== "Released" || spec.persistentVolumeReclaimPolicy !== "Delete")
+    .flatMap((volume) => locatePersistentVolume(volume) ?? [])
+    .filter(({ path }) => parseVolumeDirectory(path) !== undefined);
+
+/** Lists the provisioner's volumes on all nodes. */
 export async function listClusterVolumes(host: Pick<Host, "exec">): Promise<Result<readonly NodeVolume[], AppError>> {
   const listed = await listPersistentVolumes(host);
-  if (!listed.ok) return listed;
-  return ok(
-    listed.value
-      .filter(({ spec, status }) => status?.phase !== "Released" || spec.persistentVolumeReclaimPolicy !== "Delete")
-      .flatMap((volume) => locatePersistentVolume(volume) ?? [])
-      .filter(({ path }) => parseVolumeDirectory(path) !== undefined),
-  );
+  return listed.ok ? ok(selectClusterVolumes(listed.value)) : listed;
 }

@@ -92,10 +92,10 @@ test("the plan to remove a machine says which volumes have no copy, and which po
   site.write(["c1", "w1"], HEAD);
   expect((await site.apply()).status).toBe(0);
   const cluster = serveVolumesApi(c1.machine, "admin");
-  cluster.volumes = [buildPersistentVolume("pvc-1", "shop/db", "w1"), buildPersistentVolume("pvc-2", "shop/log", "w1")];
+  const items = [buildPersistentVolume("pvc-1", "shop/db", "w1"), buildPersistentVolume("pvc-2", "shop/log", "w1")];
   cluster.pods = [buildPodWithClaim("db-0", "shop/db")];
-  c1.k0s.on("kubectl get persistentvolumes", JSON.stringify({ items: cluster.volumes }));
-  for (const { spec } of cluster.volumes) w1.machine.put(`${spec.local.path}/rows`, "");
+  c1.k0s.on("kubectl get persistentvolumes", JSON.stringify({ items }));
+  for (const { spec } of items) w1.machine.put(`${spec.local.path}/rows`, "");
   for (const { machine } of [c1, w1])
     machine.programs.set("systemd-analyze", () => "Next elapse: Mon 2100-01-01 00:00:00 UTC\n");
   const good = { snapshot: "1", at: "2026-03-01T00:00:00Z", sizeBytes: 1, consistency: "paused" } as const;

@@ -7,8 +7,8 @@ import type { Document } from "../../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { secretFilePath } from "../../../config/secret-files.ts";
 import { withoutJoinBlock } from "../../../config/without-join.ts";
-import { listBoundVolumesWithPods } from "../../../k0s/volumes/bound.ts";
-import { listClusterVolumes } from "../../../k0s/volumes/persistent-volumes.ts";
+import { findPodsOfVolumes } from "../../../k0s/volumes/bound.ts";
+import { listPersistentVolumes, selectClusterVolumes } from "../../../k0s/volumes/persistent-volumes.ts";
 import { type AppError, fail, formatError, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
@@ -97,12 +97,13 @@ export const VOLUME_RESTORE_ROUTES: readonly Route[] = [
     async run({ services }): Promise<RouteResult<"listClusterVolumes">> {
       const controller = requireController(services);
       if (!controller.ok) return controller.error;
-      const volumes = await listClusterVolumes(services.host);
-      if (!volumes.ok) return refuse(volumes.error);
-      const bound = await listBoundVolumesWithPods(services.host);
-      if (!bound.ok) return jsonResponse(200, { volumes: volumes.value });
+      const listed = await listPersistentVolumes(services.host);
+      if (!listed.ok) return refuse(listed.error);
+      const volumes = selectClusterVolumes(listed.value);
+      const bound = await findPodsOfVolumes(services.host, listed.value);
+      if (!bound.ok) return jsonResponse(200, { volumes });
       const listPods = (path: string) => bound.value.find((each) => each.path === path)?.pods ?? [];
-      return jsonResponse(200, { volumes: volumes.value.map((each) => ({ ...each, pods: listPods(each.path) })) });
+      return jsonResponse(200, { volumes: volumes.map((each) => ({ ...each, pods: listPods(each.path) })) });
     },
   },
   defineRouteWithBody({
