@@ -1,5 +1,6 @@
 /** Pure logic that names what Helm is waiting for. Helm itself only reports that its time ran out. */
 import { isMap, valueAt } from "../merge.ts";
+import { listPodClaims } from "../volumes/pod-claims.ts";
 
 /** The objects in a release's namespace. */
 export interface NamespaceObjects {
@@ -38,10 +39,9 @@ export function findWaitingCauses(release: string, objects: NamespaceObjects): r
   const pods = objects.pods.filter(
     (pod) => isActive(pod) && (isOwn(pod) || workloads.some((one) => selects(one, pod))),
   );
-  const volumes = pods.flatMap((pod) => listAt(pod, "spec", "volumes"));
-  const mounted = new Set(volumes.map((volume) => textAt(volume, "persistentVolumeClaim", "claimName")));
+  const mounted = new Set(pods.flatMap(listPodClaims));
   const claims = objects.claims.filter(
-    (claim) => textAt(claim, "status", "phase") === "Pending" && (isOwn(claim) || mounted.has(nameOf(claim))),
+    (claim) => textAt(claim, "status", "phase") === "Pending" && (isOwn(claim) || mounted.has(fullNameOf(claim))),
   );
   const causes = [
     ...objects.services.filter(isOwn).flatMap(describeServiceWithoutAddress),

@@ -1,6 +1,7 @@
 /** Parses the API server's list of one node's pods. */
 import { z } from "zod";
 import { parseJson } from "../../lib/core/json.ts";
+import { listPodClaims } from "../volumes/pod-claims.ts";
 
 /** One run of a container. The times are from the clock of the pod's node. */
 export interface PodContainerRun {
@@ -62,8 +63,6 @@ const containerStatus = z.object({
   lastState: containerState,
 });
 
-const podVolume = z.object({ persistentVolumeClaim: z.object({ claimName: z.string() }).optional() });
-
 const podObject = z.object({
   metadata: z.object({
     name: z.string(),
@@ -75,7 +74,7 @@ const podObject = z.object({
       .array(z.object({ kind: z.string(), name: z.string(), controller: z.boolean().optional() }))
       .default([]),
   }),
-  spec: z.object({ restartPolicy: z.string().optional(), volumes: z.array(podVolume).optional() }).optional(),
+  spec: z.object({ restartPolicy: z.string().optional(), volumes: z.array(z.unknown()).optional() }).optional(),
   status: z
     .object({
       phase: z.string().optional(),
@@ -123,9 +122,7 @@ function toPod({ metadata, spec, status }: z.infer<typeof podObject>): NodePod {
     ...(status.startTime && { acceptedAtMs: Date.parse(status.startTime) }),
     ...(ready?.status !== "True" &&
       ready?.lastTransitionTime && { notReadySinceMs: Date.parse(ready.lastTransitionTime) }),
-    claims: (spec?.volumes ?? []).flatMap(({ persistentVolumeClaim: claim }) =>
-      claim ? `${namespace}/${claim.claimName}` : [],
-    ),
+    claims: listPodClaims({ metadata, spec }),
     initContainers: status.initContainerStatuses.map(toContainer),
     containers: status.containerStatuses.map(toContainer),
   };

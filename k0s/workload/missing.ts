@@ -4,6 +4,7 @@
  * themselves.
  */
 import { getValueAtPath } from "../../config/path.ts";
+import { listPodClaims } from "../volumes/pod-claims.ts";
 
 /** The few fields kept of each Kubernetes object, so that listing a large cluster needs little memory. */
 interface ObjectSummary {
@@ -135,10 +136,7 @@ export function summarizePod(pod: unknown): PodSummary {
     isReady: textAt(conditionOf(pod, "Ready"), "status") === "True",
     startedAtMs: Math.max(0, ...containers.map((each) => timeAt(each, "state", "running", "startedAt"))),
     reason: textAt(conditionOf(pod, "PodScheduled"), "reason") ?? waiting[0] ?? "not ready",
-    claims: listAt(pod, "spec", "volumes").flatMap((volume) => {
-      const claim = textAt(volume, "persistentVolumeClaim", "claimName");
-      return claim === undefined ? [] : `${textAt(pod, "metadata", "namespace")}/${claim}`;
-    }),
+    claims: listPodClaims(pod),
   };
 }
 
