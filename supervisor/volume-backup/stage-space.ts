@@ -20,6 +20,12 @@ export async function createStageSpaceCheck(
   document: Document,
   path: string,
 ): Promise<Result<FindStageShortage, AppError>> {
+  // The stage of a mount point is on its parent's disk, where deleted files would stay readable.
+  const encrypted = document.luks?.find(({ mountPoint }) => mountPoint === path);
+  if (encrypted !== undefined) {
+    const message = `its stage would be outside the encrypted volume ${encrypted.name}; back up its subdirectories instead`;
+    return ok(async () => appError("exec", message));
+  }
   const mounts = await readSpaceMounts(host);
   if (!mounts.ok) return mounts;
   const directory = dirname(path);
