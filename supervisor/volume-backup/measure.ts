@@ -12,10 +12,11 @@ export async function measureDiskUse(host: Host, path: string): Promise<Result<D
   const run = (argv: readonly string[]) => host.exec({ argv, timeoutMs: WALK_TIMEOUT_MS });
   const [du, ratios] = await Promise.all([
     run(["du", "--summarize", "--one-file-system", "--block-size=1", "--", path]),
-    run(["find", path, "-xdev", "-ignore_readdir_race", "-type", "f", "-size", "+1M", "-printf", "%S\\n"]),
+    run(["find", path, "-xdev", "-ignore_readdir_race", "-type", "f", "-size", "+64k", "-printf", "%S\\n"]),
   ]);
   // du fails if a file vanishes, but still prints the total.
   const usedBytes = Number.parseInt(du.stdout, 10);
   if (Number.isNaN(usedBytes)) return fail("unreadable", `failed to measure ${path}: ${describeToolFailure(du)}`);
-  return ok({ usedBytes, isSparse: ratios.stdout.split("\n").some((line) => Number.parseFloat(line) < SPARSE_RATIO) });
+  const isSparse = ratios.stdout.matchAll(/.+\n/g).some(([line]) => Number.parseFloat(line) < SPARSE_RATIO);
+  return ok({ usedBytes, isSparse });
 }
