@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { chownToSudoUser } from "../../iso/build/sudo-user.ts";
 import type { Architecture } from "../../lib/core/architecture.ts";
-import { chooseAcceleratorFor } from "../qemu/accel.ts";
+import { chooseAcceleratorFor, type QemuAccelerator } from "../qemu/accel.ts";
 import { buildQemuArgv } from "../qemu/argv.ts";
 import type { VmOptions } from "../qemu/options.ts";
 import { launchQemu, type QemuProcess } from "../qemu/qemu.ts";
@@ -72,6 +72,13 @@ const SIZES = {
   standIn: { memoryMiB: 2048, systemMiB: 6144, dataMiB: 1024 },
 } as const;
 
+/** On a busy host, two emulated x86 CPUs often crash the kernel (`EMULATOR_FAULT_PATTERN`). The simulator needs only one. */
+export const chooseCpuCount = (
+  architecture: Architecture,
+  accel: QemuAccelerator,
+  k0s: Pick<ChosenK0s, "program">,
+): number => (architecture === "amd64" && accel === "tcg" && k0s.program === undefined ? 1 : 2);
+
 /**
  * Starts the VM. In the `install` phase the disks are empty and QEMU exits when the guest reboots. The `run` phase
  * boots the installed disks. With `earlier`, it keeps the ports under which cctl knows that VM.
@@ -101,19 +108,19 @@ export async function startDevVm(
     }
     return path;
   });
+  const { accel } = await chooseAcceleratorFor(architecture);
   const options: VmOptions = {
     name: "corium-up",
     architecture,
     firmwareVars: join(DEV_UP_DIRECTORY, "vars.fd"),
     memoryMiB,
-    cpus: 2,
+    cpus: chooseCpuCount(architecture, accel, k0s),
     disks,
     media: [{ path: iso, bootIndex: 1 }],
     shell: false,
     isRebootExit: phase === "install",
   };
   const { apiPort, kubePort } = earlier ?? { apiPort: await findFreePort(), kubePort: await findFreePort() };
-  const { accel } = await chooseAcceleratorFor(architecture);
   const ports = new Map([
     [7443, apiPort],
     [6443, kubePort],
