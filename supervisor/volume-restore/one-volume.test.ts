@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { createFakeResticNode, FAKE_VOLUME } from "../../test/support/fake-restic.ts";
+import { MISSING_VOLUMES_PATH } from "../volumes/missing.ts";
 
 const LEFTOVER = "/var/lib/volumes/pvc-9_shop_db";
 
@@ -66,4 +67,20 @@ test("restores a copy into another claim", async () => {
     items: [{ name: "test/copy", action: "overwrite", snapshot: { name: "shop/db" } }],
     warnings: ["the copy is of shop/db"],
   });
+});
+
+const LOST = { name: "shop/orders", path: "/var/lib/volumes/pvc-2_shop_orders" };
+
+test("finds a claim whose directory is missing by its name", async () => {
+  const node = await createNode();
+  node.host.put(MISSING_VOLUMES_PATH, JSON.stringify([LOST]));
+  expect(await node.restore({ target: LOST.name, empty: true })).toMatchObject({ items: [LOST] });
+});
+
+test("does not take an earlier claim's directory for the one that is missing", async () => {
+  const node = await createNode();
+  node.host.put(MISSING_VOLUMES_PATH, JSON.stringify([LOST]));
+  node.host.put("/var/lib/volumes/pvc-9_shop_orders/rows", "1");
+  const response = await node.restore({ target: LOST.name, snapshot: node.addCopy("a", []) });
+  expect(JSON.stringify(response)).toContain("shop/orders has several volumes");
 });

@@ -10,6 +10,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { readPredecessorNames, readVolumeRestoreRecord } from "../../state/volume-restore.ts";
 import type { RepositoryDependencies } from "../volume-backup/model.ts";
 import { readRepositoryIdentity } from "../volume-backup/records.ts";
+import { readMissingVolumes } from "../volumes/missing.ts";
 import { type Catalog, readCatalog } from "./catalog.ts";
 import { checkTargetWritable, hasExistingData, listIfPresent } from "./put-in-place.ts";
 import {
@@ -63,7 +64,10 @@ async function findTarget(ports: Ports, document: Document, wanted: string): Pro
   if (!own.ok) return own;
   const byPath = toVolumeTarget(document, wanted);
   if (byPath?.path === wanted) return ok(byPath);
-  const matches = own.value.filter(({ name }) => name === wanted);
+  const lost = (await readMissingVolumes(ports.host, document))
+    .filter(({ path }) => !own.value.some((each) => each.path === path))
+    .flatMap(({ path }) => toVolumeTarget(document, path) ?? []);
+  const matches = [...own.value, ...lost].filter(({ name }) => name === wanted);
   if (matches.length > 1) {
     return fail("unknown-volume", `${wanted} has several volumes on this node`, {
       details: matches.map(({ path }) => path),
