@@ -139,7 +139,7 @@ export async function expectShopControllerReplaced(site: LifeSite): Promise<void
   expect(await startCctl(site.lab.operator, recover).finished).toMatchObject({
     exitCode: 0,
     output: expect.stringMatching(
-      /default\/shop: the last copy is from[^]*were on the lost controllers: default\/shop-/,
+      /default\/shop: the last copy is from[^]*were on the lost controllers: Pod default\/shop-/,
     ),
   });
   expect(await site.apply("--replace", "c2")).toContain("default/shop: restored from the copy of");
