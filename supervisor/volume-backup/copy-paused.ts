@@ -40,6 +40,8 @@ const MARKS_SETTLE_MS = 2500;
 const RECENT_MS = 10 * 60_000;
 /** If a quiet volume's direct copy takes longer than this, the volume is staged after all. */
 const QUIET_PAUSE_MS = 5000;
+/** Missed probes add up until one succeeds, so pods run for more than the default probe period between two pauses. */
+const PROBE_RECOVERY_MS = 15_000;
 const PAUSE_TIMEOUT_HINT =
   "raise backup.volumes.maxPauseSeconds, back up at a quieter time, or set backup.volumes.consistency: live";
 
@@ -85,9 +87,11 @@ export async function copyPaused(
   if (changed.ok && isQuiet(changed.value, usedBytes)) {
     const copied = await copyInPause(Math.min(maxPauseMs, QUIET_PAUSE_MS));
     if (copied.ok || copied.error.code !== "timeout") return copied;
+    await host.clock.sleep(PROBE_RECOVERY_MS, repository.signal);
   }
   const staged = changed.ok ? await copyThroughStage(host, repository, request, options) : changed;
   if (staged.ok) return staged;
+  if (staged.error.code === "exec") await host.clock.sleep(PROBE_RECOVERY_MS, repository.signal);
   if (repository.signal?.aborted === true) return fail("stopped", "the copy was stopped");
   return staged.error.code === "exec" ? fallBack(staged.error) : staged;
 }

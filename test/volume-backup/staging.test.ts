@@ -79,6 +79,20 @@ test("a stage that fails is removed, and the volume is copied without one", asyn
   expect(await node.restoreRows("db")).toEqual(["at the pause"]);
 });
 
+test("after a stage has failed, pods run for longer than a probe period before the next pause", async () => {
+  const node = createNodeWithPod();
+  const { clock } = node.host;
+  let longestWaitMs = 0;
+  const sleep: typeof clock.sleep = (ms, signal) => {
+    if (node.pod.status === "running") longestWaitMs = Math.max(longestWaitMs, ms);
+    return clock.sleep(ms, signal);
+  };
+  node.host.clock = { ...clock, sleep };
+  node.pod.failing = "cp";
+  expect(await node.run()).toBe("ok");
+  expect(longestWaitMs).toBeGreaterThan(10_000);
+});
+
 test("a stage is given up when its disk becomes low on space during the upload", async () => {
   const node = createNodeWithPod();
   const { other } = node.hooks;
