@@ -30,7 +30,6 @@ import { type BundleSelector, openBundleSelector } from "./select-bundle.ts";
 import { upgradeOutcomeFromError } from "./upgrade-node.ts";
 import { loadNodes } from "../engine/load.ts";
 import { confirmPlan } from "../shell/change.ts";
-import { needsRunReport, printRunReport } from "../engine/report.ts";
 import type { SelectedNodes } from "../nodes/cluster-nodes.ts";
 import { toErrorJson } from "../shell/print-failure.ts";
 
@@ -39,8 +38,7 @@ export async function runUpgradeRollout(
   options: UpgradeCommandOptions,
   selected: SelectedNodes,
 ): Promise<Result<void, AppError>> {
-  const changes = createChangeRecord();
-  const progress: RolloutProgress = { nodes: [], outcomes: new Map(), changes, hasHold: false };
+  const progress: RolloutProgress = { nodes: [], outcomes: new Map(), changes: createChangeRecord(), hasHold: false };
   const executed = await executeRollout(context, options, selected, progress);
   const rows = progress.nodes.map(({ label, plan }) => ({
     node: label,
@@ -52,13 +50,9 @@ export async function runUpgradeRollout(
     ...(options.way === "kernelArgs" && { back: "failed and rolled back to its previous kernel arguments" }),
   };
   const touched = rows.filter(({ outcome }) => outcome !== "untouched" && outcome !== "unchanged");
-  for (const { node, outcome } of touched) changes.set({ label: node }, "upgrade:", labels[outcome]);
   const isPartial = !executed.ok && rows.length > 1 && touched.length > 0;
   const result = isPartial ? partialFailure(executed.error, options, rows, labels) : executed;
-  if (needsRunReport(context, selected)) {
-    const status = options.isDryRun && rows.some(({ plan }) => plan !== undefined) ? "planned" : undefined;
-    await printRunReport(context, selected, { result, status, changes, fields: { nodes: rows } });
-  } else if (context.output !== "text" && rows.length > 0) printJsonOrYaml(context, rows);
+  if (context.output !== "text" && rows.length > 0) printJsonOrYaml(context, rows);
   // A node's refusal must not follow the list as a second document.
   return result.ok || context.output === "text" ? result : err(toErrorJson(result.error));
 }

@@ -64,29 +64,18 @@ test("an interrupted rotation reports its progress beside JSON, and says how to 
   expect((await runProcess(site, line)).status).toBe(0);
 });
 
-test("an upgrade of a cluster file prints one object when it plans, fails and succeeds", async () => {
+test("an upgrade of a cluster file prints its released list when it plans, fails and succeeds", async () => {
   const site = await createRunningCluster({ workers: 1 });
   const line = `${MAINTENANCE.upgrade(site, site.file).command} --yes -o json`;
-  expect(JSON.parse((await runProcess(site, `${line} --dry-run`)).out)).toMatchObject({
-    status: "planned",
-    changes: [],
-  });
+  expect(JSON.parse((await runProcess(site, `${line} --dry-run`)).out)).toMatchObject([
+    { outcome: "untouched" },
+    { outcome: "untouched" },
+  ]);
   const failed = await runProcess(site, line, ({ isWrite, machine }) =>
     isWrite && machine.name === "m2" ? "error" : undefined,
   );
-  expect(JSON.parse(failed.out)).toMatchObject({
-    status: "failed",
-    error: { code: "state" },
-    changes: [
-      { node: "m1", changes: ["upgrade: done"] },
-      { node: "m2", changes: ["upgrade: failed"] },
-    ],
-    machines: [{ health: { verdict: "healthy" } }, { drift: { state: "in-sync" } }],
-  });
-  expect(JSON.parse((await runProcess(site, line)).out)).toMatchObject({
-    status: "applied",
-    nodes: [{ outcome: "unchanged" }, { outcome: "good" }],
-  });
+  expect(JSON.parse(failed.out)).toMatchObject([{ outcome: "good" }, { outcome: "failed" }]);
+  expect(JSON.parse((await runProcess(site, line)).out)).toMatchObject([{ outcome: "unchanged" }, { outcome: "good" }]);
 });
 
 test.each(["cluster shutdown", "cluster defrag"])(

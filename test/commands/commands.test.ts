@@ -100,14 +100,14 @@ describe.each(CHANGING_COMMANDS.map((row) => [row.line.replace(/SHA256:\S+|\S+=/
   },
 );
 
-/** `status` has always printed one object for each node, and `ui` is a server. */
+/** `status` has always printed one object for each node, `upgrade` a list, and `ui` is a server. */
 const clusterFileCommands = cctlCommands
   .filter(
     (command) =>
       [clusterFileFlag, requiredClusterFileFlag].some((flag) => command.flags.includes(flag)) ||
       nameOf(command) === "diff",
   )
-  .filter((command) => !["status", "ui"].includes(nameOf(command)));
+  .filter((command) => !["status", "upgrade", "ui"].includes(nameOf(command)));
 
 test.each(clusterFileCommands.map((command) => [nameOf(command), command] as const))(
   "%s prints exactly one JSON object for a cluster file, whatever happens",
