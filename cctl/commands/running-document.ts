@@ -15,9 +15,9 @@ export const showRunningDocument = readNode(async (client) => {
   if (raw === undefined || findings.some(({ code }) => code === "unknown-key"))
     return fail(
       "document",
-      `this cctl does not know every field in the document of ${client.label}, so it cannot hide the secrets`,
+      `the document of ${client.label} has fields that this client does not know, so their secrets cannot be hidden`,
       {
-        hint: "use the cctl of the node's release",
+        hint: "use the client of the node's release",
       },
     );
   const data = redactRawDocument(raw, { isForReadonlyRole: true }) as object;

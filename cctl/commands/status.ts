@@ -50,7 +50,7 @@ async function showOneNodeView(
   args: ParsedArguments,
   view: (typeof ONE_NODE_VIEWS)[number],
 ): Promise<Result<number, AppError>> {
-  const hint = `run \`cctl status NODE --${view}\``;
+  const hint = view === "hardware" ? "run `cctl status NODE --hardware`" : "run `cctl status NODE --document`";
   const conflict = ["file", "check", "watch", ...ONE_NODE_VIEWS].find((name) => name !== view && args.flags.has(name));
   if (conflict !== undefined) return fail("usage", `--${view} cannot be combined with --${conflict}`, { hint });
   if (args.positionals.length !== 1) return fail("usage", `--${view} needs exactly one node`, { hint });
