@@ -21,7 +21,7 @@ export function formatVolumeRestoreItem(
   const effect = name.startsWith("/") ? "pods find no data there" : "its pods cannot start";
   const outcomes: Readonly<Record<typeof action, string>> = {
     restore: `${future}restored from ${copy}`,
-    overwrite: `${future}restored from ${copy}, REPLACING its current data`,
+    overwrite: `${future}restored from ${copy}, ${stage === "planned" ? "REPLACING its current" : "which replaced its"} data`,
     keep: "kept as it is, because its data is already on the machine",
     "no-copy": `NO COPY was found, so ${effect}`,
     empty: `${future}created WITHOUT DATA${isExcluded === true ? ", because it is excluded from backups" : ""}`,
