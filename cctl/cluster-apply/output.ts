@@ -100,7 +100,8 @@ function formatDeparture(one: Departure, plan: ClusterPlan, paint: Colorizer): r
   const inPlace = plan.machines.find((machine) => machine.label === label && machine.action === "replace");
   const goal = problems.length > 0 ? paint("refused", "red") : inPlace ? "reset, then join again" : "remove";
   const notes = [
-    ...(reset === undefined ? [explainMissingReset(one, plan)] : []),
+    // A refused plan may not have asked a running machine for its reset.
+    ...(reset === undefined && one.client === undefined ? [explainMissingReset(one, plan)] : []),
     ...(reset !== undefined && member?.node !== undefined && !canDrain(plan, one)
       ? ["its pods are stopped without a drain, because it is not Ready or no other node can take them"]
       : []),

@@ -139,8 +139,10 @@ function createStatusPrinter(
   const results: NodeStatusResult[] = [];
   return (nodeResult, at, count) => {
     results.push(nodeResult);
-    if (pins === undefined || output !== "text" || (count === 1 && !nodeResult.status.ok))
-      printNodeStatus(context, nodeResult, at, count);
+    // With a cluster file, the shell would print its own object in place of the only node's response.
+    if (pins !== undefined && count === 1 && !nodeResult.status.ok)
+      printRefusalUnlessText(context, nodeResult.status.error);
+    else if (pins === undefined || output !== "text") printNodeStatus(context, nodeResult, at, count);
     else if (results.length === count && !io.signal.aborted) io.out(formatClusterStatus(results, paint));
   };
 }

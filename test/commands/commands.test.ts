@@ -132,3 +132,10 @@ test.each(clusterFileCommands.map((command) => [nameOf(command), command] as con
     }
   },
 );
+
+test("status prints a node's refusal in the same way with and without a cluster file", async () => {
+  const scene = { refusedRoute: "GET /v1/node" };
+  const { out } = await runCommand("status n1 -o json", scene);
+  expect(JSON.parse(out)).toHaveProperty("reason");
+  expect((await runCommand("status -f /one-machine.yaml -o json", scene)).out).toBe(out);
+});

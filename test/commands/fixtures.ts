@@ -86,6 +86,7 @@ const FILES = {
   "/n4.yaml":
     "role: worker\nnode: { name: n4 }\ncluster: { name: shop }\njoin: { tokenFrom: { file: /etc/corium/secrets/join-token } }\n",
   "/invalid.yaml": "machines: 1\n",
+  "/one-machine.yaml": `all: { cluster: { name: shop } }\nmachines: [{ name: n1, role: single, address: ${hostOf("n1")} }]\n`,
   "/cluster.yaml": JSON.stringify({
     all: { cluster: { name: "shop", endpoint: "192.0.2.50" } },
     machines: CONTROLLERS.map((name) => ({ name, role: "controller+worker", address: hostOf(name) })),
