@@ -204,7 +204,8 @@ test("a node of an older release, which refuses the fields, is told to upgrade i
     applyRefusal(409, "immutable", "requires `cctl reset`", { refused });
   const { err } = await apply("c1", NEW);
   expect(err).not.toContain("reset");
-  const followed = await site.cctl(/upgrade it first: cctl (upgrade c1 .*)/.exec(err)?.[1] ?? "");
+  const hinted = /upgrade it first: cctl (upgrade c1 BUNDLE)$/m.exec(err)?.[1] ?? "";
+  const followed = await site.cctl(hinted.replace("BUNDLE", "https://releases.example/corium.raucb"));
   // The command gets as far as the node, which runs in memory.
   expect(followed.err).toContain("c1: this system did not boot from an installed disk");
 });
