@@ -77,6 +77,13 @@ export interface FirstBootPlan {
   readonly network?: FirstBootNetwork;
   /** Says on which disk `volumes.path` and each backup path will be. Absent if there are none, and on older nodes. */
   readonly dataLocations?: readonly string[];
+  /**
+   * The most that each filesystem can take: `/var` on the system disk, and the document's mount points. Absent on older
+   * nodes.
+   */
+  readonly space?: readonly { readonly mountPoint: string; readonly maxFreeBytes: number }[];
+  /** The architecture that container images must be built for. Absent on older nodes. */
+  readonly architecture?: string;
   /** The errors for which the installation or the first boot would refuse the document. */
   readonly problems: readonly Finding[];
   /** Findings about this machine that would not stop it. */

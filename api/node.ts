@@ -22,6 +22,7 @@ import type { EtcdAnswer } from "./etcd.ts";
 import type { FilesystemSpace } from "./space.ts";
 import type { BootloaderAnswer, UpgradeAnswer } from "./upgrade.ts";
 import type { UsageAnswer } from "./usage.ts";
+import type { AwaitedRestore } from "./restore.ts";
 
 export interface HealthAnswer {
   readonly status: "ok" | "degraded" | "maintenance";
@@ -171,6 +172,8 @@ export interface NodeAnswer {
     /** The MAC addresses of the machine's network interfaces. */
     readonly macAddresses: readonly string[];
   };
+  /** Present if `POST /v1/restore/prepare` has made the first boot restore a backup, until another one is restored. */
+  readonly restore?: AwaitedRestore;
   readonly operation?: {
     readonly id: string;
     readonly kind: string;

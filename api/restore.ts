@@ -1,4 +1,5 @@
 /** API types for restoring a backup. */
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { VolumeKeysBody, VolumeRestoreScope } from "./volume-restore.ts";
 
 /** The response of `PUT /v1/restore/backup`, which uploads a backup to restore. */
@@ -58,6 +59,50 @@ export interface RestoreAnswer {
   /** Present if the document has `backup.volumes`. Pass it to `POST /v1/volume-restore/plan`. */
   readonly volumeScope?: VolumeRestoreScope;
   readonly operation?: string;
+}
+
+/** The request body of the routes under `/v1/restore/stored`, which read the destinations of a document. */
+export interface StoredBackupsBody {
+  readonly document: string;
+  /** The secrets that the document needs to reach its destinations. They are not stored. */
+  readonly secrets: Readonly<Record<string, string>>;
+}
+
+/** The fields of a backup's `manifest.json` that decide whether it fits a machine. Other fields are ignored. */
+export interface BackupSummary {
+  readonly release: string;
+  readonly k0sVersion: string;
+  readonly stateSchema: number;
+  readonly machineId: string;
+  readonly cluster: { readonly name: string; readonly id: string };
+  readonly datastore: "etcd" | "sqlite";
+  readonly addresses: RecordedNodeIps;
+  readonly controllers: readonly { readonly name: string; readonly address?: string; readonly isSelf: boolean }[];
+  readonly addons?: readonly string[];
+}
+
+/** The request body of `POST /v1/restore/prepare`. */
+export interface PrepareRestoreBody {
+  /** The document that the machine will get. */
+  readonly document: string;
+  readonly backup: {
+    readonly name: string;
+    /** The SHA-256 of the decrypted backup, as `POST /v1/restore` takes it. */
+    readonly sha256: string;
+    readonly manifest: BackupSummary;
+    /** The document in the backup. */
+    readonly document: string;
+  };
+}
+
+export type PrepareRestoreAnswer = Pick<RestoreAnswer, "lost" | "warnings" | "former">;
+
+/** The backup that a first boot waits for, or has restored. */
+export interface AwaitedRestore {
+  readonly backup: string;
+  readonly clusterID: string;
+  /** True while the first boot waits for the upload. It does so again if the power fails before the backup is unpacked. */
+  readonly isUploadDue?: true;
 }
 
 /** Lets cctl continue the restore of a new machine whose document has `backup.volumes`. */

@@ -16,6 +16,8 @@ import type * as kubeconfigs from "./kubeconfigs.ts";
 import type { MediaProofAnswer, MediaProofBody } from "./media.ts";
 import type { DeleteDataBody, FreedSpaceAnswer, SpaceUsageAnswer } from "./space.ts";
 import type {
+  PrepareRestoreAnswer,
+  PrepareRestoreBody,
   GreetingAnswer,
   GreetingBody,
   OverruleAnswer,
@@ -23,6 +25,7 @@ import type {
   RestoreAnswer,
   RestoreBody,
   RestoreProgress,
+  StoredBackupsBody,
   UploadAnswer,
 } from "./restore.ts";
 import type {
@@ -201,6 +204,9 @@ export interface ApiRoutes {
   getBackup: { route: "GET /v1/backup/:name"; bytes: string };
   uploadRestore: { route: "PUT /v1/restore/backup"; body: "bytes"; 200: UploadAnswer };
   restore: { route: "POST /v1/restore"; body: RestoreBody; 200: RestoreAnswer; 202: RestoreAnswer };
+  listStoredBackups: { route: "POST /v1/restore/stored"; body: StoredBackupsBody; 200: BackupsAnswer };
+  getStoredBackup: { route: "POST /v1/restore/stored/:name"; body: StoredBackupsBody; bytes: string };
+  prepareRestore: { route: "POST /v1/restore/prepare"; body: PrepareRestoreBody; 200: PrepareRestoreAnswer };
   getRestore: { route: "GET /v1/restore"; 200: RestoreProgress };
   getVolumeRestore: { route: "GET /v1/volume-restore"; 200: VolumeRestoreStatus };
   listClusterVolumes: { route: "GET /v1/volume-restore/claims"; 200: ClusterVolumesAnswer };

@@ -129,3 +129,8 @@ export interface LoginBody {
  */
 export type LoginAnswer =
   { readonly verdict: "accepted" } | { readonly verdict: "refused" | "unknown"; readonly why: string };
+
+/**
+ * The maximum size of one upload request. Each request is its own TLS connection, and a failed one is resent in full.
+ */
+export const MAX_UPLOAD_REQUEST_BYTES = 4 * 1024 * 1024;

@@ -64,6 +64,10 @@ export type StateMetadataKey =
   | "network-trials"
   /** The last restore, and the controllers that existed before it (state/restored.ts). */
   | "restored"
+  /** The backup that the first boot waits for (state/awaited.ts). */
+  | "awaited-backup"
+  /** Set if the first boot waits for image bundles that are yet to be uploaded (supervisor/first-boot/wait-for-uploads.ts). */
+  | "awaits-images"
   /** The machine whose volumes the first boot restores (state/volume-restore.ts). */
   | "volume-restore"
   /** The PersistentVolumes that are being bound to this node (supervisor/volume-restore/rebind.ts). */

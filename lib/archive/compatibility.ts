@@ -40,7 +40,7 @@ const isNewer = (one: string, other: string | undefined): boolean =>
  * k0s may not understand data that a newer one stored.
  */
 export function checkBackupReleaseCompatibility(
-  manifest: BackupManifest,
+  manifest: Pick<BackupManifest, "release" | "k0sVersion" | "stateSchema">,
   restoringRelease: RestoreTargetRelease,
 ): Result<void, AppError> {
   const { release, k0sVersion, stateSchema } = manifest;

@@ -15,6 +15,8 @@ export interface ImageBundle {
 export type DeclaredImageBundle = NonNullable<Document["images"]>[number];
 
 export const MAX_IMAGE_BUNDLE_BYTES = 32 * 1024 ** 3;
+/** A bundle takes up space three times: as the file, as containerd's copy, and as unpacked layers. */
+export const IMAGE_BUNDLE_COPIES_ON_DISK = 3;
 
 /**
  * The extension shows a bundle file's state: `tar` is complete, `part` is being pushed, and `fetch` is being fetched
@@ -51,3 +53,9 @@ export const listImageBundlesToImport = ({
   role,
   images = [],
 }: Partial<Pick<Document, "role" | "images">>): readonly DeclaredImageBundle[] => (role === "controller" ? [] : images);
+
+/** Lists the bundles that the node cannot fetch by itself. */
+export const listImageBundlesToUpload = (
+  document: Partial<Pick<Document, "role" | "images">>,
+): readonly ImageBundle[] =>
+  listImageBundlesToImport(document).filter(({ url, seed }) => url === undefined && seed === undefined);

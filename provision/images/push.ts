@@ -3,12 +3,18 @@
  * bundle is pushed in between.
  */
 import type { PushAnswer } from "../../api/images.ts";
+import type { Document } from "../../config/document.ts";
 import { K0S_IMAGES_DIR, INCOMING_IMAGES_DIRECTORY } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { type ImageBundle, isSameImageBundle, imageBundlePath } from "../../lib/images/bundle.ts";
+import {
+  type ImageBundle,
+  isSameImageBundle,
+  imageBundlePath,
+  listImageBundlesToUpload,
+} from "../../lib/images/bundle.ts";
 import { installImageBundle, moveImageBundleToImportLast } from "./order.ts";
 import { prepareImageBundleDirectory, removeImageBundles, readFileSizeBytes } from "./store.ts";
 import { decompressImageBundleFile, verifyAndSyncOrDeleteImageBundle } from "./verify.ts";
@@ -85,4 +91,15 @@ export async function writeImageBundleChunk(
       hint: "push the bundle again, and push only one bundle at a time",
     },
   );
+}
+
+/** Lists the document's bundles that must be uploaded, and that have not arrived yet. */
+export async function listMissingUploadedBundles(host: Host, document: Document): Promise<readonly ImageBundle[]> {
+  const missing: ImageBundle[] = [];
+  for (const bundle of listImageBundlesToUpload(document)) {
+    const paths = [K0S_IMAGES_DIR, PENDING_IMAGES_DIRECTORY].map((directory) => imageBundlePath(directory, bundle));
+    const sizes = await Promise.all(paths.map((path) => readFileSizeBytes(host, path)));
+    if (sizes.every((sizeBytes) => sizeBytes === undefined)) missing.push(bundle);
+  }
+  return missing;
 }

@@ -8,6 +8,7 @@ import {
   type ImageBundle,
   parseImageBundleFileName,
   type ImageBundleFileExtension,
+  IMAGE_BUNDLE_COPIES_ON_DISK,
   MAX_IMAGE_BUNDLE_BYTES,
   imageBundleTooLargeFailure,
 } from "../../lib/images/bundle.ts";
@@ -15,8 +16,6 @@ import {
 /** This is long enough to read or write the largest bundle on a slow USB drive. */
 export const WHOLE_FILE_TIMEOUT_MS = 60 * ONE_MINUTE_MS;
 
-/** A bundle takes up space three times: as the file, as containerd's copy, and as unpacked layers. */
-const COPIES_ON_DISK = 3;
 /** This much space is kept free for the journal, the datastore and pods. */
 const RESERVED_BYTES = 256 * 1024 * 1024;
 
@@ -75,7 +74,7 @@ export async function prepareImageBundleDirectory(
   const created = await host.files.mkdir(directory, { mode: 0o700 });
   const free = created.ok ? await host.large.freeBytes(directory) : created;
   if (!free.ok) return free;
-  const needed = COPIES_ON_DISK * sizeBytes - writtenBytes + RESERVED_BYTES;
+  const needed = IMAGE_BUNDLE_COPIES_ON_DISK * sizeBytes - writtenBytes + RESERVED_BYTES;
   if (free.value >= needed) return ok(undefined);
   return fail(
     "no-room",

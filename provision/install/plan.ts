@@ -17,7 +17,7 @@ import { describeDisk, describeDiskUser, diskHoldsData } from "../../disks/descr
 import { lintDisksClaimedByDocument } from "../../disks/lint.ts";
 import { planDiskWipeStep } from "../../disks/plan.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
-import { planDiskLayout } from "../../boot/layout.ts";
+import { getPartitionByRole, planDiskLayout } from "../../boot/layout.ts";
 import { MAX_SLOT_ARGS_LENGTH, SIGNED_KERNEL_ARGS_PROBLEM, withDocumentKernelArgs } from "../../boot/slot-args.ts";
 import { stripUuidDashes, formatHexAsGuid, derivePartitionUuids, deriveSecondDiskId } from "../../boot/uuids.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
@@ -72,6 +72,8 @@ export interface InstallPlan {
   readonly steps: readonly InstallStep[];
   readonly findings: readonly Finding[];
   readonly disk?: Disk;
+  /** The size of the partition for /var. Absent if the plan is refused. */
+  readonly dataPartitionBytes?: number | undefined;
 }
 
 export function planInstall(input: InstallInput): InstallPlan {
@@ -117,7 +119,8 @@ export function planInstall(input: InstallInput): InstallPlan {
   const layout = planned.value[0]?.layout;
   if (layout !== undefined) findings.push(...lintDataPartitionSize(input.document, findSmallest(targets), layout));
   const steps = planInstallSteps(planned.value, installation, { ...input, args: composeSlotArgs(input) });
-  return { steps: [...wipeSteps(targets), ...steps], findings, disk: first.disk };
+  const dataPartitionBytes = layout && getPartitionByRole(layout, "data").sizeBytes;
+  return { steps: [...wipeSteps(targets), ...steps], findings, disk: first.disk, dataPartitionBytes };
 }
 
 /** A disk to install to, with the document field that selects it. */

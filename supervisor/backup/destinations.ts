@@ -156,7 +156,7 @@ export async function resolveBucketSettings(
   return ok({ ...s3, secretAccessKey, ...outbound.value, clock: host.clock, ...(signal && { signal }) });
 }
 
-function createBucketDestination(ports: BackupDependencies, document: Document, s3: S3): BackupDestination {
+export function createBucketDestination(ports: BackupDependencies, document: Document, s3: S3): BackupDestination {
   const prefix = s3.folder === undefined ? "" : `${s3.folder}/`;
   const open = async (): Promise<Result<S3BucketClient, AppError>> => {
     const settings = await resolveBucketSettings(ports, document, s3);

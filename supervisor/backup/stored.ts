@@ -9,8 +9,13 @@ import type { SizedStream } from "../../lib/core/byte-stream.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { readClusterCa } from "../node/cluster-ca.ts";
 import { openBackupDownload } from "./download.ts";
-import type { BackupDependencies, BackupDestination } from "./model.ts";
-import { createOnDemandBackupDestination, createScheduledBackupDestinations } from "./destinations.ts";
+import { type BackupDependencies, type BackupDestination, ON_DEMAND_BACKUP_DIR } from "./model.ts";
+import {
+  createBucketDestination,
+  createDirectoryBackupDestination,
+  createOnDemandBackupDestination,
+  createScheduledBackupDestinations,
+} from "./destinations.ts";
 import { hasBackupStore, openReceivedBackupDirectory, listReceivedBackupDirectories } from "./store.ts";
 
 /** Returns the node's own destinations, nearest first, or only the given sender's directory. */
@@ -24,7 +29,7 @@ function selectDestinations(
   return hasBackupStore(document) && isDnsLabel(sender) ? [openReceivedBackupDirectory(ports, document, sender)] : [];
 }
 
-async function listDestination(destination: BackupDestination): Promise<BackupsAnswer> {
+export async function listDestination(destination: BackupDestination): Promise<BackupsAnswer> {
   const listed = await destination.list();
   if (!listed.ok) return { backups: [], problems: [`${destination.name}: ${formatErrorOnOneLine(listed.error)}`] };
   const { sender } = destination;
@@ -54,18 +59,40 @@ export async function listStoredBackups(ports: BackupDependencies, document: Doc
 }
 
 /**
+ * Returns the destinations that a machine can read before its first boot. A receiver does not know the machine yet, and a
+ * directory is left out if it is on a disk that only the first boot mounts.
+ */
+export async function selectDestinationsBeforeFirstBoot(
+  ports: BackupDependencies,
+  document: Document,
+): Promise<readonly BackupDestination[]> {
+  const { path, s3 } = document.backup ?? {};
+  const directories = [ON_DEMAND_BACKUP_DIR, ...(path === undefined ? [] : [path])].map((directory) =>
+    createDirectoryBackupDestination(ports, document, directory),
+  );
+  const listings = await Promise.all(directories.map((directory) => directory.list()));
+  const readable = directories.filter((_, at) => listings[at]?.ok === true);
+  return s3 === undefined ? readable : [...readable, createBucketDestination(ports, document, s3)];
+}
+
+/**
  * Opens a stored backup by name. Only files that a destination lists are read, so a name cannot reach any other path.
  * Senders choose their own file names, so their backups are returned only if `sender` is given. `error.code` is
  * `no-backup` if no destination has the file.
  */
-export async function openStoredBackup(
+export const openStoredBackup = (
   ports: BackupDependencies,
   document: Document,
   name: string,
   sender?: string,
+): Promise<Result<SizedStream, AppError>> => openBackupIn(selectDestinations(ports, document, sender), name);
+
+export async function openBackupIn(
+  destinations: readonly BackupDestination[],
+  name: string,
 ): Promise<Result<SizedStream, AppError>> {
   const details: string[] = [];
-  for (const destination of selectDestinations(ports, document, sender)) {
+  for (const destination of destinations) {
     const { backups, problems } = await listDestination(destination);
     details.push(...problems);
     const found = backups.find((each) => each.name === name);

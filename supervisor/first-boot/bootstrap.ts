@@ -62,6 +62,7 @@ import { listDataDisks } from "../../provision/first-boot/disk-plan.ts";
 import { applySeedSettings } from "./seed-settings.ts";
 import { checkConfirmedDisks } from "./confirmed-disks.ts";
 import { waitForDisks } from "./wait-for-disks.ts";
+import { waitForUploads } from "./wait-for-uploads.ts";
 import { checkCopiesSurviveFirstBoot } from "../volume-restore/first-boot.ts";
 import { hasStartedK0sInstall, inspectAndPlanBootstrap, listSecretsWithSource } from "./inspect.ts";
 
@@ -126,7 +127,8 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
   }
   const passed = await waitUntilProvisioningAllowed(services, first.value);
   if (!passed.ok) return bootstrapFailure(passed.error);
-  if ((await waitForDisks(services, passed.value)) === "new-document") return bootstrapFromDisk(services);
+  for (const wait of [waitForDisks, waitForUploads])
+    if ((await wait(services, passed.value)) === "new-document") return bootstrapFromDisk(services);
   const run = await startOrResumeBootstrapOperation(services, "bootstrap");
   if (!run.ok) return bootstrapFailure(run.error);
   const provisioned = await provision(services, passed.value, run.value);

@@ -256,6 +256,8 @@ describe("a dry run on an installed node that has no document yet", () => {
   test("has no problem on a machine without disks", async () => {
     const { plan } = await machineWith("disk", []);
     expect(await plan(INSTALL_ON_A)).toEqual({
+      architecture: "amd64",
+      space: [{ mountPoint: "/var", maxFreeBytes: 2 ** 40 }],
       confirmation: expect.any(String),
       isLive: false,
       willInstall: false,

@@ -27,6 +27,8 @@ import { listPendingLinks } from "../../provision/first-boot/network-wait.ts";
 import type { NetworkState } from "../../provision/machine/facts.ts";
 import { createInstallPreflight } from "./installer.ts";
 import { DISK_SETTLE_MS } from "./wait-for-disks.ts";
+import { listFilesystemSpace } from "../../provision/first-boot/space-plan.ts";
+import { readNodeArchitecture } from "../../provision/images/verify.ts";
 
 type PreviewServices = Pick<BootstrapServices, "host" | "state" | "paths" | "version" | "boot" | "readInventory">;
 type SecretsByName = Readonly<Record<string, string>>;
@@ -47,7 +49,7 @@ export type FirstBootPlanner = (
 
 interface Preview extends Pick<
   FirstBootPlan,
-  "availableDisks" | "hiddenDisks" | "installHint" | "network" | "dataLocations"
+  "availableDisks" | "hiddenDisks" | "installHint" | "network" | "dataLocations" | "space"
 > {
   readonly disks: readonly PlannedDisk[];
   readonly findings: readonly Finding[];
@@ -67,6 +69,7 @@ export function createFirstBootPlanner(services: PreviewServices): FirstBootPlan
       isLive,
       willInstall,
       ...disks,
+      architecture: await readNodeArchitecture(services.host),
       problems: findings.filter(({ severity }) => severity === "error"),
       warnings: findings.filter(({ severity }) => severity === "warning"),
     };
@@ -129,6 +132,7 @@ async function previewInstall(
   return ok({
     ...bootstrap.value,
     disks,
+    space: listFilesystemSpace(document, disks, install.value.dataPartitionBytes),
     findings: [...findings, ...lintOtherInstallations(inventory.value, disks), ...later],
   });
 }
@@ -150,8 +154,10 @@ async function previewBootstrap(
   const findings = isEndpointUnresolved ? plan.findings.map(allowForLateDns) : plan.findings;
   const dataLocations = describeDataLocations(document);
   const invalidSecrets = fields.flatMap((field) => lintGivenSecret(services, document, field, given));
+  const [disks, free] = [listDataDisks(document, plan), await services.host.large.freeBytes("/var")];
   return ok({
-    disks: listDataDisks(document, plan),
+    disks,
+    space: listFilesystemSpace(document, disks, free.ok ? free.value : undefined),
     ...(link && { network: link }),
     ...(dataLocations.length > 0 && { dataLocations }),
     findings: [...findings.map((finding) => allowForUnknownLease(document, network, finding)), ...invalidSecrets],

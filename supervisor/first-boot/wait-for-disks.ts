@@ -10,8 +10,8 @@ import {
   listRequiredDiskRefs,
 } from "../../provision/first-boot/awaited-disks.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
-import { readInputFile } from "./input-files.ts";
 import type { ValidatedBootstrapDocument } from "./load-document.ts";
+import { createNewDocumentCheck, endWait } from "./new-document.ts";
 
 /** A selector that can match several disks is not resolved until this long after boot. */
 export const DISK_SETTLE_MS = 30_000;
@@ -68,25 +68,7 @@ export async function waitForDisks(
     await host.clock.sleep(choosePauseMs(host.clock.monotonicMs() - startedMs, POLL_MS, MAX_POLL_MS));
     if (await hasNewDocument()) break;
   }
-  if (!hasWaited) return "ready";
-  // The API accepts no document in this state, so the check below sees the last one.
-  reporter.emit({ state: "running", message: "inspecting the machine" });
-  await reporter.flush();
-  return (await hasNewDocument()) ? "new-document" : "ready";
-}
-
-/** The other sources are searched only after the API's file has changed, because a server may respond only once. */
-function createNewDocumentCheck({ host, paths, findDocument }: BootstrapServices, sha256: string) {
-  let lastText: string | undefined;
-  let isNew = false;
-  return async (): Promise<boolean> => {
-    const text = await readInputFile(host, paths.config);
-    if (isNew || text === undefined || text === lastText) return isNew;
-    lastText = text;
-    const source = await findDocument();
-    isNew = source.kind !== "found" || source.sha256 !== sha256;
-    return isNew;
-  };
+  return hasWaited ? endWait(services, hasNewDocument) : "ready";
 }
 
 function describeAwaitedDisks(awaited: readonly AwaitedDisk[]): WaitStatus {

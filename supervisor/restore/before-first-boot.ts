@@ -3,7 +3,6 @@
  * keeps its own claim, keys and disks.
  */
 import type { BackedUpNodeFile } from "../../lib/archive/model.ts";
-import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { findConfigPartForPath } from "../../render/parts.ts";
@@ -19,6 +18,9 @@ import {
   overlayPrivateKeyPath,
 } from "../../wireguard/render.ts";
 import type { PlannedRestore, RestoreDependencies } from "./model.ts";
+import { parseBackupDocument } from "./fit.ts";
+import { readAwaitedBackup } from "../../state/awaited.ts";
+import { readOverlayPublicKey } from "../../wireguard/run-steps.ts";
 
 const PRIVATE = { mode: 0o600 } as const;
 
@@ -33,13 +35,13 @@ const isOperatorProvidedFile = (path: string): boolean =>
  * Prepares the next first boot to restore the backup. After this returns, first boot never creates a new cluster on
  * this machine, regardless of its document.
  */
-export function stageRestoreForFirstBoot(
+export async function stageRestoreForFirstBoot(
   ports: RestoreDependencies,
   planned: PlannedRestore,
 ): Promise<Result<void, AppError>> {
   const { host, paths, state } = ports;
   const { files, k0s } = planned.backup;
-  const keyPaths = listOverlayKeyPaths(planned);
+  const keyPaths = await listOverlayKeyPaths(ports, planned);
   const keys = files.filter(({ path }) => keyPaths.includes(path));
   const secrets = files.filter(({ path }) => isOperatorProvidedFile(path) && path !== paths.config);
   return runInSequence([
@@ -70,9 +72,17 @@ async function restoreFileIfAbsent(
  * Returns the self-generated WireGuard keys to restore. Peers know the node by its key, so a key is restored only to an
  * interface with the same name and overlay address.
  */
-function listOverlayKeyPaths({ backup, document }: PlannedRestore): readonly string[] {
-  const before = parseDocument(backup.document, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document?.wireguard ?? [];
-  return document.wireguard
-    .filter(({ name, address }) => before.some((old) => old.name === name && String(old.address) === String(address)))
-    .flatMap(({ name }) => [overlayPrivateKeyPath(name), generatedWgKeyMarkerPath(name)]);
+async function listOverlayKeyPaths(
+  { host, state }: RestoreDependencies,
+  { backup, document }: PlannedRestore,
+): Promise<readonly string[]> {
+  const before = parseBackupDocument(backup)?.wireguard ?? [];
+  const paths: string[] = [];
+  for (const { name, address } of document.wireguard) {
+    if (!before.some((old) => old.name === name && String(old.address) === String(address))) continue;
+    // `cctl cluster apply` has already put the new key into the peers' documents.
+    const isKnownToPeers = readAwaitedBackup(state.meta) && (await readOverlayPublicKey(host, name));
+    if (!isKnownToPeers) paths.push(overlayPrivateKeyPath(name), generatedWgKeyMarkerPath(name));
+  }
+  return paths;
 }

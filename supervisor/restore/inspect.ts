@@ -1,35 +1,28 @@
 /** Checks whether a backup can be restored onto this node and what the result would be. This file changes nothing. */
-import { isIP } from "node:net";
 import { prefixErrorWithFileName } from "../../lib/archive/archive.ts";
 import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import type { ValidatedBackup, BackupManifest } from "../../lib/archive/model.ts";
 import { parseBackupFileName, toBackupClusterId } from "../../lib/archive/names.ts";
 import { collectStream } from "../../lib/archive/stream.ts";
 import type { Document } from "../../config/document.ts";
-import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { listSecretFields } from "../../config/secrets.ts";
 import { withoutJoinBlock } from "../../config/without-join.ts";
 import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { readClusterNodes } from "../../k0s/nodes/drain.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
-import { readK0sVersion } from "../../k0s/service/control.ts";
 import { listManifestStacks } from "../../k0s/volumes/render.ts";
-import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { streamErrorToResult } from "../../lib/core/byte-stream.ts";
-import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
+import { hasErrors } from "../../lib/core/finding.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { isSameIpAddress } from "../../config/ip.ts";
-import { readNetwork } from "../../provision/network/read.ts";
 import { findReachableStaleControllers } from "./datastore/stale-controllers.ts";
 import { isK0sDataOnDataDisk, lintRestore } from "../../provision/first-boot/restore-plan.ts";
 import { lintRestoreFixedSettings, listResourcesLostByRestore } from "./datastore/removals.ts";
 import { listUnknownManifestStacks } from "./datastore/stacks.ts";
 import { readCniHandoverFromBackup } from "../../state/backup-database.ts";
-import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
 import { readScheduledBackupRecord } from "../backup/records.ts";
@@ -37,16 +30,22 @@ import { inspectAndPlanBootstrap } from "../first-boot/inspect.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
 import { checkK0sDataMounted } from "./in-service.ts";
-import { lintPinnedAddresses, type RestoreAddressInput } from "./lint-addresses.ts";
+import {
+  checkPinnedAddresses,
+  listStaleControllers,
+  parseBackupDocument,
+  readOwnRelease,
+  unfitFailure,
+} from "./fit.ts";
 import type { PlannedRestore, RestoreDependencies } from "./model.ts";
 import type { UploadedBackup } from "./upload.ts";
 import { readPredecessorNames } from "../../state/volume-restore.ts";
-import { selectRestoreScope } from "../volume-restore/select.ts";
+import { selectRestoreScope } from "../../api/restore-scope.ts";
+import { listMissingUploadedBundles } from "../../provision/images/push.ts";
 
 /** The first-boot findings that a node of the old cluster causes while it is running. */
 const OLD_CLUSTER_CODES: readonly string[] = ["cluster-exists", "vip-taken", "vrid-taken"];
 
-type StaleControllers = RestoreRecord["former"];
 type InspectionResult = Promise<Result<Omit<PlannedRestore, "backup" | "responding">, AppError>>;
 
 /**
@@ -91,10 +90,9 @@ export async function openUploadedBackup(
   { host, version }: Pick<RestoreDependencies, "host" | "version">,
   uploaded: UploadedBackup,
 ): Promise<Result<ValidatedBackup, AppError>> {
-  const k0sVersion = await readK0sVersion(host);
-  if (!k0sVersion.ok) return k0sVersion;
-  const reader = { release: version, k0sVersion: k0sVersion.value, stateSchema: MIGRATIONS.at(-1)?.number ?? 0 };
-  const opened = await uploaded.unpack(reader);
+  const reader = await readOwnRelease({ host, version });
+  if (!reader.ok) return reader;
+  const opened = await uploaded.unpack(reader.value);
   return opened.ok ? opened : err(prefixErrorWithFileName("the backup", opened.error));
 }
 
@@ -209,6 +207,12 @@ async function inspectBeforeFirstBoot(
       isOldClusterSeen ? `power off the remaining nodes of the old cluster, or ${hint}` : hint,
     );
   }
+  const [missing] = await listMissingUploadedBundles(ports.host, document);
+  if (missing !== undefined && ports.state.meta.get("awaits-images") === undefined) {
+    return fail("not-pushed", `image bundle ${missing.name} has not been uploaded, and backups include no bundles`, {
+      hint: `cctl images push NODE FILE --name ${missing.name}`,
+    });
+  }
   const { machineId } = await readHostnameAndOsInfo(ports.host);
   const former = await listStaleControllers(ports.host, manifest, { machineId, addresses: plan.addresses });
   if (!former.ok) return former;
@@ -229,22 +233,6 @@ async function inspectBeforeFirstBoot(
   });
 }
 
-/** Fails if `k0s.patch` pins an address that this machine cannot use. Otherwise it returns the warnings. */
-async function checkPinnedAddresses(
-  host: Host,
-  input: Omit<RestoreAddressInput, "network">,
-): Promise<Result<readonly Finding[], AppError>> {
-  const network = await readNetwork(host);
-  if (!network.ok) return network;
-  const findings = lintPinnedAddresses({ ...input, network: network.value });
-  return hasErrors(findings)
-    ? unfitFailure(findings, "change k0s.patch, or give this machine the address")
-    : ok(findings);
-}
-
-const parseBackupDocument = ({ document }: ValidatedBackup): Document | undefined =>
-  parseDocument(document, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document;
-
 const createRestoreRecord = (
   { clock }: Host,
   { datastore, controllers, at, notRunning = [], withoutQuorum }: BackupManifest,
@@ -259,39 +247,6 @@ const createRestoreRecord = (
     state: "waiting",
   },
 });
-
-/**
- * Returns the backup's controllers plus `additional`, without duplicates. This machine is excluded under any of its
- * current or former addresses.
- */
-async function listStaleControllers(
-  host: Host,
-  { controllers, machineId }: BackupManifest,
-  own: { readonly machineId: string; readonly addresses: RecordedNodeIps },
-  additional: StaleControllers = [],
-): Promise<Result<StaleControllers, AppError>> {
-  const network = await readNetwork(host);
-  if (!network.ok) return network;
-  // Both sources are needed: no address is recorded if k0s chooses it, and an overlay address is on no interface before
-  // first boot.
-  const onLinks = network.value.links.flatMap(({ addresses }) => addresses.map(({ address }) => address));
-  const addresses = [...onLinks, ...Object.values(own.addresses)];
-  const listed = controllers.flatMap(({ name, address, isSelf }) =>
-    address === undefined || (isSelf && machineId === own.machineId) ? [] : [{ name, address }],
-  );
-  const all = new Map([...additional, ...listed].map((one) => [`${one.name} ${one.address}`, one]));
-  return ok(
-    [...all.values()].filter(
-      ({ address }) => isIP(address) !== 0 && !addresses.some((each) => isSameIpAddress(each, address)),
-    ),
-  );
-}
-
-const unfitFailure = (findings: readonly Finding[], hint: string): Result<never, AppError> =>
-  fail("restore-unfit", "the backup cannot be restored onto this node", {
-    details: findings.filter(({ severity }) => severity === "error").flatMap((each) => formatFinding(each).split("\n")),
-    hint,
-  });
 
 /**
  * Requires free space for twice the datastore, because k0s unpacks a copy next to its data and builds the new data from

@@ -30,6 +30,8 @@ interface FirstBootDocument {
   readonly isConfirmed?: (disks: readonly PlannedDisk[]) => boolean;
   /** The network interface that the sender's plan showed. */
   readonly confirmedLink?: string | undefined;
+  /** True if the sender uploads the document's image bundles later, so that the first boot must wait for them. */
+  readonly awaitsImages?: boolean;
   readonly wipeOwnConsent?: WipeOwnConsent | undefined;
 }
 
@@ -60,6 +62,8 @@ export async function acceptFirstBootDocument(
   // The records come before the document, so that whoever reads the document also finds them.
   recordConfirmedDisks(services.state, sent.text, disks);
   recordConfirmedLink(services.state, sent.text, sent.confirmedLink);
+  if (sent.awaitsImages === true) services.state.meta.set("awaits-images", "true");
+  else services.state.meta.remove("awaits-images");
   if (sent.wipeOwnConsent !== undefined) recordWipeOwnConsent(services.state, sent.wipeOwnConsent);
   const failure = await saveAndStart(services, sent);
   return failure === undefined ? ok(disks) : err(failure);

@@ -53,6 +53,7 @@ import { createResourceUsageReader } from "./usage.ts";
 import { isResetErasing } from "../node/reset-files.ts";
 import { findStateDiskSpaceProblems } from "../node/state-disk.ts";
 import type { SpaceService } from "../space/service.ts";
+import { readAwaitedRestore } from "../restore/datastore/awaited.ts";
 
 type Volumes = NonNullable<NodeAnswer["storage"]["volumes"]>;
 
@@ -236,6 +237,8 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       addresses,
       outage,
     });
+    const setup = isInService() ? undefined : await readSetupStatus(input, bootstrap);
+    const restore = await readAwaitedRestore(input, setup);
     const nowMs = host.clock.nowMs();
     const phase = phaseOf(bootstrap);
     const addons = input.addons?.() ?? [];
@@ -332,7 +335,8 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
         ...(digest === undefined ? {} : { clusterDigest: digest }),
       },
       certificates: certificateExpiries.map((end) => toCertificateStatus(end, nowMs)),
-      ...(isInService() ? {} : { setup: await readSetupStatus(input, bootstrap) }),
+      ...(setup && { setup }),
+      ...(restore && { restore }),
       ...(operation === undefined ? {} : { operation: summarizeOperation(operation) }),
     };
   };

@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import type { BackupManifest } from "../../lib/archive/model.ts";
 import { SAMPLE_BACKUP_FACTS } from "../../test/support/sample-backup.ts";
-import { listDoubtsAboutCopy, listGenerations, selectRestoreScope } from "./select.ts";
+import { selectRestoreScope } from "../../api/restore-scope.ts";
+import { listDoubtsAboutCopy, listGenerations } from "./select.ts";
 
 const MANIFEST: BackupManifest = {
   ...SAMPLE_BACKUP_FACTS,

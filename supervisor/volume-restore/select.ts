@@ -4,7 +4,6 @@ import { formatSnapshotId } from "../../api/messages/volume-restore.ts";
 import type { VolumeRestoreItem, VolumeRestoreScope, VolumeSnapshot } from "../../api/volume-restore.ts";
 import type { Document } from "../../config/document.ts";
 import { formatClaimName, parseVolumeDirectory, volumesDirectory } from "../../k0s/volumes/model.ts";
-import type { BackupManifest } from "../../lib/archive/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { compareNewestFirst } from "../volume-backup/order.ts";
 
@@ -20,35 +19,6 @@ export function toVolumeTarget(document: Document, oldPath: string): RestoreTarg
   const [directory, volume] = [volumesDirectory(document), parseVolumeDirectory(oldPath)];
   if (directory === undefined || volume === undefined) return undefined;
   return { name: formatClaimName(volume), path: `${directory}/${basename(oldPath)}` };
-}
-
-/**
- * Decides whose data a restore of the cluster brings to this machine. A Node of the backup gets its own. Any other new
- * machine succeeds the one that made the backup. `predecessors` is undefined before the first boot.
- */
-export function selectRestoreScope(
-  manifest: BackupManifest,
-  hostname: string,
-  predecessors: readonly string[] | undefined,
-): VolumeRestoreScope {
-  const [own, origin] = [hostname.toLowerCase(), manifest.hostname.toLowerCase()];
-  const members = [
-    ...new Set([...(manifest.nodes ?? []), ...manifest.controllers.map(({ name }) => name.toLowerCase())]),
-  ];
-  const succeedsOrigin = own === origin || (!members.includes(own) && (predecessors?.includes(origin) ?? true));
-  const current = succeedsOrigin ? [own, origin] : [own];
-  const otherNodes = members.filter((name) => !current.includes(name));
-  const earlier = [...(predecessors ?? []), ...(succeedsOrigin ? (manifest.predecessors ?? []) : [])];
-  const nodes = [...new Set([...current, ...earlier])].filter((name) => !otherNodes.includes(name));
-  const volumes = manifest.volumes?.flatMap(({ node, path }) => (nodes.includes(node) ? path : []));
-  return {
-    cluster: manifest.cluster.name,
-    clusterId: manifest.cluster.id,
-    nodes,
-    otherNodes,
-    isSingle: manifest.role === "single",
-    ...(volumes && { volumes }),
-  };
 }
 
 /** A volume's name is unique, so a node that has copied one of the machine's volumes was also that machine once. */

@@ -85,6 +85,8 @@ const PARAMETERS = {
   "If-None-Match": "ETags or `*`: if one matches, a GET returns 304 and any other method 412",
   "Corium-Interface":
     "in a dry run before the first boot: IP or MAC addresses, separated by commas; the plan prefers the first interface that has one",
+  "Corium-Await":
+    "with the first document: `images` makes the first boot wait for the image bundles that are yet to be uploaded",
   "Corium-Time": "the client's time in ISO 8601, which the node uses if its own clock is wrong",
 };
 
@@ -192,7 +194,7 @@ function buildParameters({ id, method, path, query = [], hasEtag }: DocumentedRo
     })),
     ...(hasEtag === true ? conditions : []).map((name) => ref("parameters", name)),
     ...(id === "enroll" ? [ref("parameters", "Corium-Time")] : []),
-    ...(id === "applyConfig" ? [ref("parameters", "Corium-Interface")] : []),
+    ...(id === "applyConfig" ? [ref("parameters", "Corium-Interface"), ref("parameters", "Corium-Await")] : []),
   ];
 }
 

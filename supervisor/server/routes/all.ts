@@ -5,6 +5,7 @@ import { VIP_ANNOUNCE_ROUTES } from "./announce.ts";
 import { ADDON_ROUTES } from "./addons.ts";
 import { KUBELET_CERTIFICATE_ROUTES } from "./kubelet-certificate.ts";
 import { ARRAY_START_ROUTES } from "./array-start.ts";
+import { AWAITED_RESTORE_ROUTES } from "./awaited-restore.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
 import { VOLUME_BACKUP_ROUTES } from "./volume-backup.ts";
 import { BACKUP_STORE_UPLOADER_ROUTES } from "./backup-store.ts";
@@ -91,6 +92,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...BACKUP_ROUTES,
   ...RESET_ROUTES,
   ...RESTORE_ROUTES,
+  ...AWAITED_RESTORE_ROUTES,
   ...VOLUME_RESTORE_ROUTES,
   ...UNFENCE_CONTROLLER_ROUTES,
   ...RECORD_MACHINE_MOVE_ROUTES,

@@ -270,6 +270,7 @@ async function acceptBeforeBootstrap(
     origin: "apply",
     secrets,
     confirmedLink,
+    awaitsImages: context.header("corium-await") === "images",
     isConfirmed: (disks) =>
       confirmation === undefined ||
       confirmation === computePlanConfirmation(currentEtag(services.state), text, disks, confirmedLink),

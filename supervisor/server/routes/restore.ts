@@ -30,6 +30,10 @@ import type { ApiServices } from "../services.ts";
 import { VOLUMES_NOT_REQUESTED_WARNING } from "../../../api/messages/volume-restore.ts";
 import { prepareVolumeRestore } from "../../volume-restore/first-boot.ts";
 import { volumeKeysSchema } from "./volume-restore.ts";
+import { type AwaitedBackup, readAwaitedBackup } from "../../../state/awaited.ts";
+import { isAwaitedBackupMissing } from "../../restore/datastore/awaited.ts";
+import type { RestoreService } from "../../restore/model.ts";
+import type { UploadedBackup } from "../../restore/upload.ts";
 
 const MAX_CHUNK_BYTES = 8 * 1024 * 1024;
 
@@ -138,18 +142,14 @@ async function handleUploadRestore({
     : toProblemResponse(added.error);
 }
 
-async function handleRestore({
-  services,
-  body,
-  isDryRun,
-  requester,
-  note,
-  requestContext,
-}: RouteContext<RestoreRequestBody>): Promise<RouteResult<"restore">> {
+async function handleRestore(context: RouteContext<RestoreRequestBody>): Promise<RouteResult<"restore">> {
+  const { services, body, isDryRun, requester, note, requestContext } = context;
   const ports = services.restore;
   if (ports === undefined) return liveSystemProblem();
   const uploaded = ports.upload.whole(body.sha256);
   if (!uploaded.ok) return toProblemResponse(uploaded.error);
+  const awaited = services.state.baseline.get() === undefined ? readAwaitedBackup(services.state.meta) : undefined;
+  if (awaited !== undefined) return handleAwaitedBackup(context, { ports, awaited, uploaded: uploaded.value });
   const planned = await inspectAndPlanRestore(ports, uploaded.value, body.document);
   if (!planned.ok) return toProblemResponse(planned.error);
   const { volumeScope: scope } = planned.value;
@@ -190,6 +190,34 @@ async function handleRestore({
   if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation: started.operation });
   started.ended.catch((thrown: unknown) => ports.emit(`the restore was interrupted: ${String(thrown)}`));
   return jsonResponse(202, { ...restoring, operation: started.operation } satisfies RestoreAnswer);
+}
+
+/** Gives a waiting first boot its backup. It keeps the document, the disks and the volumes that were confirmed before. */
+async function handleAwaitedBackup(
+  { services, body, isDryRun, note }: RouteContext<RestoreRequestBody>,
+  {
+    ports,
+    awaited,
+    uploaded,
+  }: { readonly ports: RestoreService; readonly awaited: AwaitedBackup; readonly uploaded: UploadedBackup },
+): Promise<RouteResult<"restore">> {
+  const text = services.state.documents.latest()?.text;
+  const isWaiting = (await services.bootstrap.settled()) === "waiting" && (await isAwaitedBackupMissing(ports));
+  if (text === undefined || !isWaiting || body.sha256 !== awaited.sha256 || body.document !== undefined) {
+    const message = `the node is part of a restore of ${awaited.name}; continue it with \`cctl cluster apply -f FILE --restore\`, or abandon it with \`cctl reset NODE\``;
+    return problem(409, message, { reason: "busy" });
+  }
+  const planned = await inspectAndPlanRestore(ports, uploaded, text);
+  if (!planned.ok) return toProblemResponse(planned.error);
+  const description = toRestoreResponse(planned.value);
+  if (isDryRun) return jsonResponse(200, { status: "planned", ...description } satisfies RestoreAnswer);
+  const alone = refuseIfStaleControllersReachable(planned.value.responding);
+  const accepted = alone.ok ? await uploaded.accept() : alone;
+  if (!accepted.ok) return toProblemResponse(accepted.error);
+  const staged = await stageRestoreForFirstBoot(ports, planned.value);
+  if (!staged.ok) return problem(503, formatError(staged.error), { reason: "not-written" });
+  note(`the backup of ${description.backup.hostname} from ${description.backup.at}`);
+  return jsonResponse(202, { status: "restoring", ...description } satisfies RestoreAnswer);
 }
 
 async function refuseBusy({ host, paths, state, bootstrap }: ApiServices): Promise<ErrorResponse | undefined> {

@@ -5,13 +5,11 @@
 import { z } from "zod";
 import type { Document } from "../../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
-import { secretFilePath } from "../../../config/secret-files.ts";
 import { withoutJoinBlock } from "../../../config/without-join.ts";
 import { findPodsOfVolumes } from "../../../k0s/volumes/bound.ts";
 import { listPersistentVolumes, selectClusterVolumes } from "../../../k0s/volumes/persistent-volumes.ts";
 import { type AppError, fail, formatError, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
-import type { Host } from "../../../lib/core/ports.ts";
-import { type Result, ok } from "../../../lib/core/result.ts";
+import { ok } from "../../../lib/core/result.ts";
 import { readVolumeRestoreRecord } from "../../../state/volume-restore.ts";
 import { openUploadedBackup } from "../../restore/inspect.ts";
 import { readIdentityStatus } from "../../status/identity.ts";
@@ -23,6 +21,7 @@ import { planMachineRestore } from "../../volume-restore/whole-machine.ts";
 import { isProvisioning } from "../accept-document.ts";
 import { readRunningDocument, requireController } from "../controller.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
+import { withPlannedFiles } from "../planned-files.ts";
 import { type ErrorResponse, jsonResponse, problem } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import { MAX_DOCUMENT_BODY_BYTES, type Route, type RouteContext, defineRouteWithBody } from "../route.ts";
@@ -186,16 +185,6 @@ function requireNode({ host, paths, state, repositories }: ApiServices, document
   return ok({ document, ports: { host, paths, state, ...repositories } });
 }
 
-/** Lets a plan read the secrets that the first boot will have. A backup's files never replace the machine's own. */
-function withPlannedFiles(host: Host, sent: ReadonlyMap<string, string>, saved: ReadonlyMap<string, string>): Host {
-  const readText: Host["files"]["readText"] = async (path, options): Promise<Result<string, AppError>> => {
-    const own = await host.files.readText(path, options);
-    const planned = sent.get(path) ?? (own.ok ? undefined : saved.get(path));
-    return planned === undefined ? own : ok(planned);
-  };
-  return { ...host, files: { ...host.files, readText } };
-}
-
 async function handlePlan({
   services,
   body,
@@ -210,11 +199,7 @@ async function handlePlan({
   if (document === undefined) return problem(400, "the document is missing or invalid", { reason: "restore-unfit" });
   const node = requireNode(services, document);
   if (!node.ok) return refuse(node.error);
-  const host = withPlannedFiles(
-    services.host,
-    new Map(Object.entries(body.secrets ?? {}).map(([name, secret]) => [secretFilePath(name), secret])),
-    new Map(backup?.value.files.map(({ path, content }) => [path, new TextDecoder().decode(content)])),
-  );
+  const host = withPlannedFiles(services.host, body.secrets, backup?.value.files);
   const stage = running === undefined ? "preview" : "in-service";
   const plan = await planMachineRestore({ ...node.value.ports, host }, { ...body, document, stage });
   if (!plan.ok) return refuse(plan.error);

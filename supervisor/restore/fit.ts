@@ -1,0 +1,120 @@
+/** The checks of a backup against this machine that need only the backup's manifest and document. */
+import { isIP } from "node:net";
+import type { PrepareRestoreAnswer, PrepareRestoreBody, BackupSummary } from "../../api/restore.ts";
+import type { Document } from "../../config/document.ts";
+import { isSameIpAddress } from "../../config/ip.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
+import { readK0sVersion } from "../../k0s/service/control.ts";
+import { prefixErrorWithFileName } from "../../lib/archive/archive.ts";
+import { type RestoreTargetRelease, checkBackupReleaseCompatibility } from "../../lib/archive/compatibility.ts";
+import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import { lintJoinOnRestore, lintRestore } from "../../provision/first-boot/restore-plan.ts";
+import { readNetwork } from "../../provision/network/read.ts";
+import { MIGRATIONS } from "../../state/migrations/list.ts";
+import type { RestoreRecord } from "../../state/restored.ts";
+import { readHostnameAndOsInfo } from "../node/machine.ts";
+import { lintRestoreFixedSettings, listResourcesLostByRestore } from "./datastore/removals.ts";
+import { findReachableStaleControllers } from "./datastore/stale-controllers.ts";
+import { type RestoreAddressInput, lintPinnedAddresses } from "./lint-addresses.ts";
+import type { RestoreDependencies } from "./model.ts";
+
+type Ports = Pick<RestoreDependencies, "host" | "version">;
+type StaleControllers = RestoreRecord["former"];
+
+/** Checks what can be known before the backup is uploaded. This works on a live system too, and changes nothing. */
+export async function previewRestore(
+  ports: Ports,
+  document: Document,
+  backup: PrepareRestoreBody["backup"],
+): Promise<Result<PrepareRestoreAnswer, AppError>> {
+  const [{ host }, { manifest }] = [ports, backup];
+  const release = await readOwnRelease(ports);
+  if (!release.ok) return release;
+  const compatible = checkBackupReleaseCompatibility(manifest, release.value);
+  if (!compatible.ok) return err(prefixErrorWithFileName("the backup", compatible.error));
+  const before = parseBackupDocument(backup);
+  const findings = [
+    ...lintRestore(document, manifest),
+    ...lintJoinOnRestore(document),
+    ...lintRestoreFixedSettings(before, document),
+  ];
+  if (hasErrors(findings)) return unfitFailure(findings, "correct the document, or choose another backup");
+  const pinned = await checkPinnedAddresses(host, { document, manifest, isInService: false });
+  if (!pinned.ok) return pinned;
+  const { machineId } = await readHostnameAndOsInfo(host);
+  const former = await listStaleControllers(host, manifest, { machineId, addresses: {} });
+  if (!former.ok) return former;
+  const responding = await findReachableStaleControllers(host, { ...manifest, former: former.value });
+  const addons = manifest.addons ?? [];
+  const removals = listResourcesLostByRestore({
+    before,
+    after: document,
+    addons,
+    handedOver: undefined,
+    strayStacks: [],
+  });
+  return ok({
+    lost: removals.lost,
+    warnings: [...removals.warnings, ...pinned.value.map(formatFinding)],
+    former: former.value.map((each) => ({ ...each, isAnswering: responding.includes(each) })),
+  });
+}
+
+export async function readOwnRelease({ host, version }: Ports): Promise<Result<RestoreTargetRelease, AppError>> {
+  const k0sVersion = await readK0sVersion(host);
+  if (!k0sVersion.ok) return k0sVersion;
+  return ok({ release: version, k0sVersion: k0sVersion.value, stateSchema: MIGRATIONS.at(-1)?.number ?? 0 });
+}
+
+export const parseBackupDocument = ({ document }: { readonly document: string }): Document | undefined =>
+  parseDocument(document, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document;
+
+/** Fails if `k0s.patch` pins an address that this machine cannot use. Otherwise it returns the warnings. */
+export async function checkPinnedAddresses(
+  host: Host,
+  input: Omit<RestoreAddressInput, "network">,
+): Promise<Result<readonly Finding[], AppError>> {
+  const network = await readNetwork(host);
+  if (!network.ok) return network;
+  const findings = lintPinnedAddresses({ ...input, network: network.value });
+  return hasErrors(findings)
+    ? unfitFailure(findings, "change k0s.patch, or give this machine the address")
+    : ok(findings);
+}
+
+/**
+ * Returns the backup's controllers plus `additional`, without duplicates. This machine is excluded under any of its
+ * current or former addresses.
+ */
+export async function listStaleControllers(
+  host: Host,
+  { controllers, machineId }: BackupSummary,
+  own: { readonly machineId: string; readonly addresses: RecordedNodeIps },
+  additional: StaleControllers = [],
+): Promise<Result<StaleControllers, AppError>> {
+  const network = await readNetwork(host);
+  if (!network.ok) return network;
+  // Both sources are needed: no address is recorded if k0s chooses it, and an overlay address is on no interface before
+  // first boot.
+  const onLinks = network.value.links.flatMap(({ addresses }) => addresses.map(({ address }) => address));
+  const addresses = [...onLinks, ...Object.values(own.addresses)];
+  const listed = controllers.flatMap(({ name, address, isSelf }) =>
+    address === undefined || (isSelf && machineId === own.machineId) ? [] : [{ name, address }],
+  );
+  const all = new Map([...additional, ...listed].map((one) => [`${one.name} ${one.address}`, one]));
+  return ok(
+    [...all.values()].filter(
+      ({ address }) => isIP(address) !== 0 && !addresses.some((each) => isSameIpAddress(each, address)),
+    ),
+  );
+}
+
+export const unfitFailure = (findings: readonly Finding[], hint: string): Result<never, AppError> =>
+  fail("restore-unfit", "the backup cannot be restored onto this node", {
+    details: findings.filter(({ severity }) => severity === "error").flatMap((each) => formatFinding(each).split("\n")),
+    hint,
+  });
