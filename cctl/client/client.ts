@@ -65,8 +65,12 @@ export interface NodeClient {
     path: Path,
     bytes: Uint8Array,
   ) => PendingResponse<"PUT", Path>;
-  /** Downloads a file as a stream. */
-  readonly download: (path: PathOf<OperationsWith<{ bytes: string }>>, limitBytes: number) => ByteStream;
+  /** Downloads a file as a stream. With a body, the request is a POST. */
+  readonly download: <Path extends PathOf<OperationsWith<{ bytes: string }>>>(
+    path: Path,
+    limitBytes: number,
+    body?: NoInfer<BodyAt<"POST", Path>>,
+  ) => ByteStream;
   /** Streams an NDJSON response line by line. The node counts as unreachable after `idleTimeoutMs` without a line. */
   readonly stream: (
     path: PathOf<OperationsWith<{ lines: unknown }>>,
@@ -153,10 +157,12 @@ export async function createNodeClient(
       }),
     putJson: (path, body, headers = {}) =>
       call({ method: "PUT", path, headers, body: JSON.stringify(body), idleTimeoutMs: responseTimeoutMs }),
-    download(path, limitBytes) {
+    download(path, limitBytes, json) {
+      const request =
+        json === undefined ? { method: "GET" as const } : { method: "POST" as const, body: JSON.stringify(json) };
       // The long timeout allows for the node having to fetch the file first.
       const body = streamHttpResponseBody((onStream) =>
-        call({ method: "GET", path, onStream, idleTimeoutMs: responseTimeoutMs }),
+        call({ ...request, path, onStream, idleTimeoutMs: responseTimeoutMs }),
       );
       return limitStreamSize(
         body,

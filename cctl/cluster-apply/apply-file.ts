@@ -13,7 +13,7 @@ import { discoverCluster } from "./discover/snapshot.ts";
 import { checkPlanIsCurrent, createApplyRun, executeClusterPlan } from "./execute/execute.ts";
 import { saveMachines } from "./execute/save-machines.ts";
 import { saveAppliedTunnels } from "./execute/save-tunnels.ts";
-import { verifyDryRun, verifyMachines } from "./execute/verify.ts";
+import { verifyDryRun, verifyMachines, waitForRestoredCluster } from "./execute/verify.ts";
 import { writeKubeconfig } from "./kubeconfig/write.ts";
 import { type ClusterPlan, type ClusterSnapshot, problemFromError } from "./model.ts";
 import {
@@ -26,6 +26,7 @@ import {
   isPlanRefused,
 } from "./output.ts";
 import { planCluster } from "./plan/plan.ts";
+import { continuesRestore } from "./plan/restore.ts";
 import type { ApplyResult } from "./report.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
 
@@ -35,7 +36,7 @@ export interface ApplyOptions {
 }
 
 const MAX_PLAN_ATTEMPTS = 5;
-/** A server may take this long to reboot after its reset. */
+/** A server may take this long to reboot after its reset or its installation. */
 const MIN_REBOOT_WAIT_MS = 15 * 60_000;
 
 export async function applyClusterFile(first: ApplySession, options: ApplyOptions): Promise<Known<ApplyResult>> {
@@ -53,7 +54,8 @@ export async function applyClusterFile(first: ApplySession, options: ApplyOption
     const executed = await executeClusterPlan(session, plan);
     if (!executed.ok) return executed;
     if (plan.nextPlan === undefined) return verifyAndWriteKubeconfig(session, plan, options);
-    if (plan.nextPlan === "reset") session = { ...session, waitMs: Math.max(session.waitMs, MIN_REBOOT_WAIT_MS) };
+    if (plan.nextPlan === "reset" || plan.nextPlan === "restore")
+      session = { ...session, waitMs: Math.max(session.waitMs, MIN_REBOOT_WAIT_MS) };
   }
 }
 
@@ -79,11 +81,12 @@ function showAndConfirm(
   { context, changes, initialStatuses, plans }: ApplySession,
   plan: ClusterPlan,
 ): Promise<Known<void>> {
+  const isAgreed = continuesRestore(plan, plans.at(-1));
   plans.push(plan);
   changes.include(plan.machines);
   for (const { label, status } of plan.machines) if (!initialStatuses.has(label)) initialStatuses.set(label, status);
   for (const warning of formatNodeWarnings(plan)) context.io.err(`${warning}\n`);
-  const [error, hasWork] = [findPlanRefusal(plan), plan.phases.length > 0];
+  const [error, hasWork] = [findPlanRefusal(plan), plan.phases.length > 0 && !isAgreed];
   return confirmPlan(context, {
     text: error || hasWork ? formatClusterPlan(plan, context.paint) : "",
     error,
@@ -110,7 +113,8 @@ async function verifyAndWriteKubeconfig(
   const peers = listHubPeers(record.get().machines);
   if (context.output === "text") context.io.out(formatPeersForHub(plan, peers));
   // The kubeconfig is written even if a machine is unhealthy, because it helps to find the cause.
-  const verified = await verifyMachines(session, plan);
+  const running = await waitForRestoredCluster(session, plan);
+  const verified = running.ok ? await verifyMachines(session, plan) : running;
   const kubeconfig = options.skipsKubeconfig ? undefined : (options.kubeconfig ?? `${record.localName()}.kubeconfig`);
   const written =
     context.io.signal.aborted || kubeconfig === undefined ? verified : await writeKubeconfig(session, plan, kubeconfig);

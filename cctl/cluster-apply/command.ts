@@ -32,7 +32,7 @@ import { reportRun } from "./report.ts";
 export const clusterApplyCommand: CctlCommand = {
   words: ["cluster", "apply"],
   operands: "",
-  summary: "Create a cluster from its file, or make it match the file again",
+  summary: "Create or restore a cluster from its file, or make it match the file again",
   advice: [
     "To replace or move a machine, edit the file and pass --replace or --move.",
     "`cctl cluster replace` and `cctl cluster move` are for clusters without a file.",
@@ -49,8 +49,8 @@ export const clusterApplyCommand: CctlCommand = {
     { name: "timeout", value: "DURATION", help: "Wait this long for machines (default 1m; 30m with --netboot)" },
     { ...secretFlagSpec, help: "Send FILE to the machines that need the secret NAME (repeatable)" },
     ...REQUEST_FLAGS,
-    { ...VOLUME_DATA_FLAG, help: "Restore a replaced machine's volumes: all (default), readable or none" },
-    { ...BACKUP_KEY_FLAG, help: "Unlock their copies with this age key file (default: your backup key)" },
+    { ...VOLUME_DATA_FLAG, help: "Restore a new machine's volumes: all (default), readable or none" },
+    { ...BACKUP_KEY_FLAG, help: "Decrypt backups with this age key file (default: your backup key)" },
   ],
   run,
 };
@@ -71,7 +71,7 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (waitMs === undefined) return fail("usage", "invalid --timeout: expected a duration such as 90s, 10m or 1h");
   const cluster = await readClusterFile(context, file.value, "any nodes");
   if (!cluster.ok) return cluster;
-  const request = readApplyRequest(args, cluster.value);
+  const request = readApplyRequest(args, cluster.value, context.hasYesFlag);
   if (!request.ok) return request;
   const volumeData = readVolumeDataFlags(flags);
   if (!volumeData.ok) return volumeData;
@@ -79,6 +79,9 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (!options.ok) return options;
   const secrets = await readSecretFlags(context, args);
   if (!secrets.ok) return secrets;
+  // Without the key, nothing is worth booting or claiming.
+  const key = request.value.restore && (await volumeData.value.readKey(context));
+  if (key?.ok === false) return key;
   const credentials = await ensureOperatorCredentials(context);
   if (!credentials.ok) return credentials;
   const found = await findClusterPins(context, cluster.value);
@@ -120,6 +123,7 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
     initialClaims: claims.value,
     expectedHubAddresses: found.value.hubAddresses,
     clients: new Map(),
+    checkedBundles: new Map(),
     installedMacs,
     waitMs,
     report,

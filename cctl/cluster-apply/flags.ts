@@ -17,6 +17,9 @@ export const REQUEST_FLAGS: readonly FlagSpec[] = [
   nameFlag("replace", "Remove the member of this name, then join the file's machine in its place"),
   nameFlag("move", "Move this machine to its new address, keeping its data"),
   nameFlag("skip", "Leave out this machine, which is off; the next run catches it up"),
+  { name: "restore", help: "Restore the cluster from its newest good backup, onto blank machines" },
+  { name: "backup", value: "BACKUP", help: "Restore this file, or the backup of this name at the destination" },
+  nameFlag("powered-off", "With --restore and --yes, confirm that this old controller is off"),
   { name: "grow", help: "Back up a cluster with one controller, then give it the file's virtual IP" },
   { name: "tunnel", help: "Allow adding, changing or removing tunnels on machines in service" },
   { name: "add-storage", help: "Format the file's new disks, arrays and volumes on machines in service" },
@@ -30,7 +33,11 @@ const LISTED_NAME_FLAGS = ["replace", "move", "skip"] as const;
 /** A suggested command has none of these, so that it shows its plan and asks. */
 const FLAGS_NOT_REPEATED = new Set(["file", "dry-run", "yes", "output"]);
 
-export function readApplyRequest(args: ParsedArguments, cluster: ClusterFile): Result<ApplyRequest, AppError> {
+export function readApplyRequest(
+  args: ParsedArguments,
+  cluster: ClusterFile,
+  hasYesFlag: boolean,
+): Result<ApplyRequest, AppError> {
   const { flags } = args;
   const confirmWithin = flags.get("confirm-within") ?? DEFAULT_ROLLOUT_TIME_LIMIT;
   if (parseConfirmWithin(confirmWithin) === undefined)
@@ -39,7 +46,10 @@ export function readApplyRequest(args: ParsedArguments, cluster: ClusterFile): R
   if (!parallel.ok) return parallel;
   const names = checkNames(args, cluster);
   if (!names.ok) return names;
+  const stray = ["backup", "powered-off"].find((flag) => flags.has(flag) && !flags.has("restore"));
+  if (stray !== undefined) return fail("usage", `--${stray} needs --restore`);
   const skip = readNames(args, "skip");
+  const poweredOff = hasYesFlag ? readNames(args, "powered-off") : undefined;
   return ok({
     command: formatCommand(args),
     file: flags.get("file") ?? "",
@@ -55,6 +65,7 @@ export function readApplyRequest(args: ParsedArguments, cluster: ClusterFile): R
     parallel: parallel.value,
     confirmWithin,
     acknowledgesPatch: flags.has("own-patch"),
+    restore: flags.has("restore") ? { backup: flags.get("backup"), poweredOff } : undefined,
   });
 }
 

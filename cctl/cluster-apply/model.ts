@@ -1,11 +1,16 @@
 /** The types that `cctl cluster apply` passes from one stage to the next. */
 import type { AddStorageAnswer } from "../../api/arrays.ts";
+import type { StoredBackup } from "../../api/backup.ts";
+import type { PrepareRestoreAnswer } from "../../api/restore.ts";
 import type { PrepareVolumeRestoreBody, VolumeRestorePlan } from "../../api/volume-restore.ts";
 import type { ApplyAnswer, KubernetesNodeChange, ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
+import type { ValidatedBackup } from "../../lib/archive/model.ts";
 import { type AppError, flattenError } from "../../lib/core/app-error.ts";
+import type { ByteStream } from "../../lib/core/byte-stream.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { NodeApiEndpoint } from "../../lib/core/node-address.ts";
+import type { BundleFile } from "../actions/push-images.ts";
 import type { SecretsByName } from "../actions/secrets.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { RenderedDocument } from "../documents/render.ts";
@@ -34,6 +39,48 @@ export interface ApplyRequest {
   readonly parallel: number | undefined;
   readonly confirmWithin: string;
   readonly acknowledgesPatch: boolean;
+  /** Present with `--restore`. */
+  readonly restore?: RestoreRequest | undefined;
+}
+
+export interface RestoreRequest {
+  /** A file, or the name of a backup at the destination. Undefined for the newest. */
+  readonly backup: string | undefined;
+  /** The old controllers that the operator has checked. Undefined if the plan's question asks about them instead. */
+  readonly poweredOff: ReadonlySet<string> | undefined;
+}
+
+/** A backup whose checksums cctl has verified. */
+export interface CheckedBackup extends Pick<ValidatedBackup, "manifest" | "document"> {
+  readonly name: string;
+  /** Where the backup is, for the plan. */
+  readonly place: string;
+  /** The SHA-256 and the size of the decrypted backup. */
+  readonly sha256: string;
+  readonly sizeBytes: number;
+  readonly datastoreBytes: number;
+  /** The secret files that the backed-up node had. */
+  readonly secrets: SecretsByName;
+  /** Fetches and decrypts the backup again, if need be through this machine. */
+  readonly read: (client: NodeClient) => ByteStream;
+  /** What the operator should know about the choice of this backup. */
+  readonly warnings: readonly string[];
+}
+
+/** The restore with which a plan starts. */
+export interface PlannedRestore {
+  readonly backup: CheckedBackup;
+  readonly ageMs: number;
+  /** The founder's response to the dry run. */
+  readonly preview: Known<PrepareRestoreAnswer>;
+  /** The old cluster's controllers, except for those whose hardware is now one of the blank machines. */
+  readonly oldControllers: readonly OldController[];
+}
+
+export interface OldController {
+  readonly name: string;
+  readonly address: string | undefined;
+  readonly isRunning: boolean;
 }
 
 /** Why cctl trusts a machine. `pin` means that its fingerprint was saved by another command or another operator. */
@@ -82,6 +129,8 @@ export interface PlannedMachine extends RenderedMachine {
   readonly move?: MachineMove;
   /** True if the machine has moved, and its pods still use the old address. */
   readonly needsReboot?: boolean;
+  /** The image bundles that the machine lacks, and that cctl uploads. */
+  readonly bundles?: readonly BundleFile[];
   /** Present if the machine takes over the volumes of its predecessor. The body holds passwords. */
   readonly volumeRestore?: { readonly plan: VolumeRestorePlan; readonly body: PrepareVolumeRestoreBody };
 }
@@ -157,6 +206,10 @@ export interface ClusterSnapshot {
   readonly vrrpPassword?: string | undefined;
   /** True if the store knows another cluster of this name. */
   readonly isNameShared?: boolean;
+  /** Present if the founder restores a backup instead of creating a cluster. */
+  readonly restore?: PlannedRestore | undefined;
+  /** The newest backup of an earlier cluster of this file, if the plan creates a new one. */
+  readonly unusedBackup?: StoredBackup | undefined;
 }
 
 export interface DeparturePhase<Kind extends string> extends Phase {
@@ -186,18 +239,20 @@ export type ApplyPhase =
   | MovePhase
   | MachinePhase<"reboot-moved">
   | MachinePhase<"store-secrets">
+  | MachinePhase<"push-images">
   | MachinePhase<"add-storage">
   | MachinePhase<"backup">
   | GrowPhase
   | SharedChangePhase
   | RollingChangePhase
   | MachinePhase<"update-nodes">
+  | MachinePhase<"restore">
   | MachinePhase<"join">;
 
 export interface ClusterPlan extends ClusterSnapshot {
   readonly phases: readonly ApplyPhase[];
   /** Why another plan follows this one. Undefined if this is the last. */
-  readonly nextPlan: "move" | "reset" | "members-unknown" | "unfinished" | undefined;
+  readonly nextPlan: "restore" | "move" | "reset" | "members-unknown" | "unfinished" | undefined;
 }
 
 export const isController = ({ machine }: Pick<FoundMachine, "machine">): boolean => machine.role !== "worker";
@@ -210,6 +265,10 @@ export const formatMachineNames = (machines: readonly Pick<FoundMachine, "machin
 /** Returns true if a flag such as `--skip` names this machine. */
 export const isNamedIn = (names: ReadonlySet<string>, { name }: Pick<ClusterMachine, "name">): boolean =>
   names.has(name.toLowerCase());
+
+/** Returns true if another machine may stand in this one's place. */
+export const mayBeReplaced = ({ restore, replace }: ApplyRequest, machine: Pick<ClusterMachine, "name">): boolean =>
+  restore !== undefined || isNamedIn(replace, machine);
 
 export const listSkippedMachines = ({
   cluster,

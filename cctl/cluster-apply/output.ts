@@ -2,6 +2,7 @@
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { type AppError, appError } from "../../lib/core/app-error.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { TWO_CONTROLLERS_NOTE } from "../cluster/controllers.ts";
 import { formatLabels } from "../engine/model.ts";
 import type { ChangeRecord } from "../engine/record.ts";
@@ -28,6 +29,7 @@ import { describeUnreachableVolumes } from "./plan/departure-volumes.ts";
 import { listStayingControllers } from "./plan/lint.ts";
 import { canDrain } from "./plan/plan.ts";
 import { changesOnlyStorage } from "./plan/storage.ts";
+import { describeEarlierRestore, formatRestore, formatUnusedBackup } from "./restore-output.ts";
 
 const SHARED_NAME_NOTE =
   "you already have a cluster of this name, and this plan creates a separate one; to tell them apart, choose another name in cluster.name";
@@ -68,7 +70,8 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
   );
   const sections = [
     [paint(`plan for cluster ${escapeControlChars(label)}`, "bold")],
-    plan.founder !== undefined && plan.isNameShared === true ? [SHARED_NAME_NOTE] : [],
+    plan.founder !== undefined && plan.restore === undefined && plan.isNameShared === true ? [SHARED_NAME_NOTE] : [],
+    formatRestore(plan),
     ...departures.map((one) => formatDeparture(one, plan, paint)),
     ...machines.flatMap((one) =>
       (needsFirstBoot(one) && !isResetFirst) || isRefusing(one) ? [formatMachine(one, plan, paint)] : [],
@@ -77,9 +80,12 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
     ...(isResetFirst ? [] : formatChanges(accepting, paint)),
     unchanged.length === 0
       ? []
-      : [`${plan.nextPlan ? "left for the next plan" : "no change"}: ${formatNamesAndAddresses(unchanged)}`],
+      : [
+          `${plan.nextPlan && plan.restore === undefined ? "left for the next plan" : "no change"}: ${formatNamesAndAddresses(unchanged)}`,
+        ],
     listLeftAlone(plan),
     listDroppedPeers(plan).map((line) => paint(`warning: ${line}`, "yellow")),
+    formatUnusedBackup(plan).map((line) => paint(line, "yellow")),
     toLines(plan.problems).map((line) => paint(line, "red")),
     isPlanRefused(plan) ? [] : formatSteps(plan),
   ];
@@ -125,7 +131,7 @@ export function describeTrust(trust: Trust): string {
 
 function formatMachine(one: PlannedMachine, plan: ClusterPlan, paint: Colorizer): readonly string[] {
   const { machine, pin, answer, status, secrets } = one;
-  const joins = machine.name === plan.founder ? "create the cluster" : "join the cluster";
+  const joins = `${machine.name === plan.founder ? (plan.restore ? "restore" : "create") : "join"} the cluster`;
   const steps = answer?.firstBoot?.willInstall === true ? `install, then ${joins}` : joins;
   const goal = isRefusing(one)
     ? paint("refused", "red")
@@ -139,6 +145,9 @@ function formatMachine(one: PlannedMachine, plan: ClusterPlan, paint: Colorizer)
     ...(status.bootstrapped || hardware === "" ? [] : [`machine: ${hardware}`]),
     ...(status.bootstrapped ? [] : [`trusted: ${describeTrust(one.trust)}`]),
     ...(secretNames === "" ? [] : [`secrets: ${secretNames}`]),
+    ...(one.bundles ?? []).map(
+      ({ name, path, sizeBytes }) => `image bundle ${name}: ${path} (${formatSize(sizeBytes)})`,
+    ),
     ...(status.setup?.error ?? []).map((line, at) => (at === 0 ? `last attempt: ${line}` : `  ${line}`)),
   ];
   return [
@@ -230,7 +239,9 @@ function listLeftAlone(plan: ClusterPlan): readonly string[] {
     ...(unlisted.ok ? [] : ["warning: failed to list the cluster's members; see cctl status"]),
     ...(skipped.length === 0 ? [] : [`skipped until a run without --skip: ${skipped.join(", ")}`]),
     ...kept.map(({ label }) => `${label} is in service and accepts its document, so it is not replaced`),
-    ...(isPlanRefused(plan) || !unlisted.ok ? [] : gone.map((name) => `${name} is no longer in the cluster`)),
+    ...(isPlanRefused(plan) || !unlisted.ok || plan.restore !== undefined
+      ? []
+      : gone.map((name) => `${name} is no longer in the cluster`)),
   ].map((line) => escapeControlChars(line));
 }
 
@@ -246,7 +257,11 @@ export function formatResult(plan: ClusterPlan, changes: ChangeRecord, degraded:
       ? `${other === "" ? "its" : "the other"} machine is ${state} and matches`
       : `${count === 2 ? "both" : `all ${count}`} ${other}machines are ${state} and match`;
   const summary = `cluster ${plan.cluster.name}: ${changes.isEmpty() ? "no change" : "applied"}; ${machines} the file${exception}`;
-  const lines = [summary, ...indent(changes.isEmpty() ? [] : changes.format())].map((line) => escapeControlChars(line));
+  const lines = [
+    summary,
+    ...indent(changes.isEmpty() ? [] : changes.format()),
+    ...describeEarlierRestore(plan, changes),
+  ].map((line) => escapeControlChars(line));
   return `${[...lines, ...listLeftAlone(plan)].join("\n")}\n`;
 }
 
@@ -264,6 +279,7 @@ export function formatPeersForHub({ cluster, machines, departures }: ClusterPlan
 }
 
 const NEXT_PLAN_STEPS = {
+  restore: "wait until the backup's workload runs",
   move: "plan again after the move, to make the other changes",
   reset: "plan again after the reset, to join the cluster and to make the other changes",
   "members-unknown": "plan again when the cluster's members are known, to remove or replace machines",
@@ -275,13 +291,20 @@ export const listSteps = ({ phases, nextPlan }: ClusterPlan): readonly string[] 
 
 /** The question repeats what cannot be undone. */
 export function formatQuestion(plan: ClusterPlan): string {
-  const { cluster, machines, departures, nextPlan } = plan;
+  const { cluster, machines, departures, nextPlan, restore } = plan;
   const adding = listStorageAdditions(plan);
   const disks = nextPlan === "reset" ? [] : machines.flatMap(({ answer }) => answer?.firstBoot?.disks ?? []);
   const erased = disks.filter(({ effect }) => effect === "erased").length;
   const reset = departures.filter((one) => one.reset !== undefined);
+  const old = restore?.oldControllers.map(({ name }) => name) ?? [];
   return [
-    `Apply this plan to cluster ${cluster.name}`,
+    restore
+      ? `Restore cluster ${cluster.name} to its state at ${restore.backup.manifest.at}`
+      : `Apply this plan to cluster ${cluster.name}`,
+    ...(old.length === 0
+      ? []
+      : [`confirm that the old ${old.join(", ")} ${old.length === 1 ? "is" : "are"} powered off`]),
+    ...(plan.unusedBackup === undefined ? [] : ["create it empty instead of restoring it"]),
     ...(reset.length === 0 ? [] : [`reset ${formatLabels(reset)}`]),
     ...(erased === 0 ? [] : [`erase the data on ${erased} ${erased === 1 ? "disk" : "disks"}`]),
     ...(adding.length === 0 ? [] : [`write to the listed disks of ${formatLabels(adding)}`]),

@@ -12,6 +12,7 @@ import { printJsonOrYaml } from "../shell/print-response.ts";
 import { withUnsavedNode } from "../store/store.ts";
 import { type ClusterPlan, type PlannedMachine, isNamedIn, listSkippedMachines, listUnlistedMembers } from "./model.ts";
 import { describeTrust, isPlanRefused, listDroppedPeers, listSteps, toLines } from "./output.ts";
+import { toRestoreJson } from "./restore-output.ts";
 import type { ApplySession } from "./session.ts";
 
 /** The run may have failed because a machine is silent, and its report must not wait for that one again. */
@@ -34,6 +35,7 @@ export async function reportRun(session: ApplySession, result: Known<ApplyResult
       ...buildRunReport({ status: plan && findPlanStatus(plan, error), error, changes, machines }),
       cluster: cluster.name,
       ...(plan && toPlanJson(plan)),
+      ...toBackupsJson(plans),
       ...(result.ok && result.value.fields),
     });
   } else if (result.ok) context.io.out(result.value.text);
@@ -80,8 +82,17 @@ function toMachineJson(one: PlannedMachine): object {
     action,
     ...(answer === undefined ? {} : { answer }),
     ...(one.storage && { storage: one.storage.plan }),
+    ...(one.bundles && { imageBundles: one.bundles.map(({ name, path }) => ({ name, path })) }),
     ...(volumeRestore && { volumeData: volumeRestore.plan }),
     problems: toLines(problems),
+  };
+}
+
+/** Only the first plan of a run speaks of backups. */
+function toBackupsJson([first]: readonly ClusterPlan[]): object {
+  return {
+    ...(first?.restore && { restore: toRestoreJson(first, first.restore) }),
+    ...(first?.unusedBackup && { unusedBackup: first.unusedBackup.name }),
   };
 }
 

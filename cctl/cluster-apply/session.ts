@@ -3,6 +3,7 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import type { ClusterFile } from "../../config/cluster/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
+import type { ImageArchiveReport } from "../../lib/images/model.ts";
 import type { SecretsByName } from "../actions/secrets.ts";
 import type { VolumeDataOptions } from "../actions/volume-restore.ts";
 import type { CctlContext } from "../cli/context.ts";
@@ -36,6 +37,8 @@ export interface ApplySession {
   readonly expectedHubAddresses: ReadonlyMap<string, string>;
   /** The client for the address at which each machine last responded, by its name in the file. */
   readonly clients: Map<string, NodeClient>;
+  /** The report on each image bundle that has been read, by architecture and path. */
+  readonly checkedBundles: Map<string, Promise<Result<ImageArchiveReport, AppError>>>;
   readonly netboot: NetbootServer | undefined;
   /** The MAC addresses of the machines that the network boot server sends to their disks. */
   readonly installedMacs: Set<string>;

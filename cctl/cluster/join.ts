@@ -35,6 +35,8 @@ export interface FirstBootWatch {
   readonly token?: DeferredToken | undefined;
   /** May be called, also repeatedly, once the node is a member of its cluster but is not in service yet. */
   readonly onJoined?: () => void;
+  /** Called with each status of the installed node, to upload what its first boot may wait for. */
+  readonly upload?: (client: NodeClient, status: NodeAnswer) => Promise<Result<unknown, AppError>>;
   /** Returns a client for the node's new address, if the node has moved. */
   readonly relocate?: () => Promise<NodeClient | undefined>;
 }
@@ -43,7 +45,15 @@ export interface FirstBootWatch {
 export async function followFirstBoot(
   context: CctlContext,
   first: NodeClient,
-  { report, token, onJoined, relocate, intervalMs = POLL_INTERVAL_MS, signal = context.io.signal }: FirstBootWatch,
+  {
+    report,
+    token,
+    onJoined,
+    upload,
+    relocate,
+    intervalMs = POLL_INTERVAL_MS,
+    signal = context.io.signal,
+  }: FirstBootWatch,
 ): Promise<Result<NodeClient, AppError>> {
   const { clock } = context;
   let client = first;
@@ -85,6 +95,8 @@ export async function followFirstBoot(
     const status = response.value.json;
     if (status.bootstrapped) return ok(client);
     const [isInstalled, hasFailed] = [status.setup?.isLive === false, status.setup?.state === "failed"];
+    const uploaded = isInstalled ? await upload?.(client, status) : undefined;
+    if (uploaded?.ok === false) return uploaded.error.code === "unreachable" ? note(NOT_RESPONDING) : uploaded;
     if (hasFailed && canRetry && unsent === undefined) [unsent, canRetry] = [token, false];
     // A failure before the token has been sent may be due to the token's absence, and the token starts a new attempt.
     if (unsent === undefined || !isInstalled) {

@@ -1,17 +1,15 @@
 /** Implements `cctl images`, which checks, uploads, lists and removes container image bundles. */
 import { isDnsLabel } from "../../config/names.ts";
-import type { ImagesAnswer, PushAnswer } from "../../api/images.ts";
+import type { ImagesAnswer } from "../../api/images.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { unusableBundleError } from "../../lib/images/check.ts";
-import type { ImageArchiveReport } from "../../lib/images/model.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
-import { uploadWithResume, type UploadProgressCallback } from "../actions/resumable-upload.ts";
+import { type BundleFile, bundleNameFromPath, pushImageBundle } from "../actions/push-images.ts";
 import { formatAlignedTable } from "../output/printable.ts";
-import { MAX_UPLOAD_REQUEST_BYTES } from "../upgrade/slices.ts";
 import {
   checkBundleFile,
   DEFAULT_ARCHITECTURE,
@@ -64,17 +62,6 @@ export const imagesCommands: readonly CctlCommand[] = [
   },
 ];
 
-interface BundleFile extends ImageArchiveReport {
-  readonly name: string;
-  readonly path: string;
-}
-
-const bundleNameFromPath = (path: string): string =>
-  path
-    .toLowerCase()
-    .replace(/^.*\/|(\.tar)?\.(tar|gz|tgz|zst|zstd|tzst)$/g, "")
-    .replace(/[^a-z0-9]+/g, "-");
-
 async function push(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const path = args.positionals[1] ?? "";
   const name = args.flags.get("name") ?? bundleNameFromPath(path);
@@ -96,20 +83,15 @@ async function uploadBundle(
   file: BundleFile,
 ): Promise<Result<ChangeOutcome, AppError>> {
   const { name, sha256, sizeBytes } = file;
-  const last: { state?: PushAnswer["state"] } = {};
-  const sent = await uploadWithResume(context, client, async (onProgress) => {
-    const result = await uploadRemainder(context, client, file, onProgress);
-    if (result.ok) last.state = result.value;
-    return result.ok ? ok(undefined) : result;
-  });
+  const sent = await pushImageBundle(context, client, file);
   if (!sent.ok) return sent;
-  const { state } = last;
+  const { state, sentBytes } = sent.value;
   const stateText =
     state === "waiting"
       ? "k0s imports it once the node's document lists it under images"
       : "it is in the k0s import directory";
   const text = `${client.label} has the bundle ${name}; ${stateText}\nsha256: ${sha256}\n`;
-  return ok({ text, data: { name, sha256, sizeBytes, state, sentBytes: sent.value } });
+  return ok({ text, data: { name, sha256, sizeBytes, state, sentBytes } });
 }
 
 async function checkBundleForNode(
@@ -135,38 +117,6 @@ async function checkBundleForNode(
     );
   warnAboutUnusableImages(context, images);
   return ok({ ...report.value, name, path });
-}
-
-async function uploadRemainder(
-  context: CctlContext,
-  client: NodeClient,
-  { name, path, sha256, sizeBytes, compression, tarBytes }: BundleFile,
-  onProgress: UploadProgressCallback,
-): Promise<Result<PushAnswer["state"], AppError>> {
-  let response = await client.post(`/v1/images/${name}/offer`, {
-    sha256,
-    sizeBytes,
-    ...(compression !== "none" && { tarBytes }),
-  });
-  for (let sentTo = 0; response.ok;) {
-    const { reached, state } = response.value.json;
-    if (state !== "partial") return ok(state);
-    if (!(reached >= sentTo && reached < sizeBytes))
-      return fail("protocol", `${client.label} lost the part of the bundle that was already uploaded`, {
-        hint: "upload one bundle at a time",
-      });
-    const length = Math.min(MAX_UPLOAD_REQUEST_BYTES, sizeBytes - reached);
-    const read = await context.largeFiles.readAt(path, reached, length);
-    if (!read.ok) return fail("bundle", "failed to read the image bundle", { cause: read.error });
-    if (read.value.length < length) return fail("bundle", `${path} was truncated during the upload`);
-    response = await client.put(
-      `/v1/images/${name}?sha256=${sha256}&sizeBytes=${sizeBytes}&offset=${reached}`,
-      read.value,
-    );
-    sentTo = reached + length;
-    if (response.ok) onProgress(length, sizeBytes - sentTo);
-  }
-  return response;
 }
 
 const formatBundleTable = ({ bundles }: ImagesAnswer): string =>

@@ -45,6 +45,8 @@ export interface FoundingMachine {
 }
 
 export interface ClusterRecord {
+  /** The ID that the nodes report. It tells this cluster's backups from others. Absent in the records of earlier releases. */
+  readonly clusterId?: string | undefined;
   /** The file's `cluster.endpoint`, or null if it has none. Absent in the records of earlier releases. */
   readonly endpoint?: string | null;
   /** The file's `hub.network`. */
@@ -68,6 +70,7 @@ interface StoreContext {
 
 const optionalText = z.string().optional();
 const recordSchema = z.looseObject({
+  clusterId: optionalText,
   endpoint: z.string().nullish(),
   hubNetwork: optionalText,
   founder: optionalText,

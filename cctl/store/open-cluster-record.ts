@@ -28,6 +28,8 @@ export interface OpenRecord {
   readonly otherSites: readonly StoredClusterRecord[];
   /** Selects the record again, with the fingerprints that the machines have presented. */
   readonly select: (machines: readonly MachineWithPin[]) => void;
+  /** Selects the record with this cluster ID, if none shares a machine with the file. */
+  readonly selectById: (clusterId: string) => void;
   /** Merges the given fields into the record, and writes it. Every other field keeps its value. */
   readonly save: (
     machines: readonly (readonly [name: string, fields: MachineRecord])[],
@@ -65,6 +67,10 @@ export async function openClusterRecord(
     listOthers: () => stored.value.filter((each) => each !== current),
     otherSites,
     select,
+    selectById(clusterId) {
+      if (current.path === undefined)
+        current = stored.value.find(({ record }) => record.clusterId === clusterId) ?? current;
+    },
     async save(machines, cluster) {
       const { record } = current;
       const merged = machines.map(([key, fields]) => [key, { ...record.machines[key], ...fields }]);

@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { testSeed } from "../../test/support/seed.ts";
-import { UPLOAD_MERGE_GAP_BYTES, MAX_UPLOAD_REQUEST_BYTES, planUploadRanges } from "./slices.ts";
+import { MAX_UPLOAD_REQUEST_BYTES } from "../../api/wire.ts";
+import { UPLOAD_MERGE_GAP_BYTES, planUploadRanges } from "./slices.ts";
 
 test("merges nearby ranges into one request, and splits a long range into several", () => {
   const far = 30 + 2 * UPLOAD_MERGE_GAP_BYTES + 1;

@@ -1,10 +1,7 @@
 /** Divides the missing byte ranges of an upload into requests. */
 import type { Range } from "../../api/upgrade.ts";
+import { MAX_UPLOAD_REQUEST_BYTES } from "../../api/wire.ts";
 
-/**
- * The maximum size of one upload request. Each request is its own TLS connection, and a failed one is resent in full.
- */
-export const MAX_UPLOAD_REQUEST_BYTES = 4 * 1024 * 1024;
 /** Ranges this close are merged, because sending the gap is faster than opening another connection. */
 export const UPLOAD_MERGE_GAP_BYTES = 32 * 1024;
 

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync, zstdCompressSync } from "node:zlib";
-import { MAX_UPLOAD_REQUEST_BYTES } from "../../cctl/upgrade/slices.ts";
+import { MAX_UPLOAD_REQUEST_BYTES } from "../../api/wire.ts";
 import { K0S_IMAGES_DIR, INCOMING_IMAGES_DIRECTORY } from "../../k0s/paths.ts";
 import { RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";

@@ -24,7 +24,7 @@ import { type MachineClaim, readClaims, replaceClaims } from "../../store/claims
 import { findRecordedPin } from "../../store/cluster-select.ts";
 import type { PinnedNode } from "../../store/pins.ts";
 import { withUnsavedNode } from "../../store/store.ts";
-import { type ApplyRequest, type FoundMachine, type Trust, isNamedIn } from "../model.ts";
+import { type ApplyRequest, type FoundMachine, type Trust, isNamedIn, mayBeReplaced } from "../model.ts";
 import { suggestWithoutMachines } from "../plan/select.ts";
 import { type ApplySession, interruptedFailure } from "../session.ts";
 import { explainMissingRoute, probeRoutesToMachine } from "./hub-locate.ts";
@@ -193,7 +193,7 @@ async function recognizeResponder(
   // A record with another hub network may be another site's. findStrangerOnLan checks again once that is known.
   const isSameSite = record.get().hubNetwork === cluster.hub?.network;
   const wasInService = isSameSite && record.get().machines[machine.name]?.wasInService === true;
-  if (replaced !== undefined && wasInService && !isNamedIn(request.replace, machine))
+  if (replaced !== undefined && wasInService && !mayBeReplaced(request, machine))
     return replacedNodeFailure(machine, responder, replaced, request);
   report(machine.name, `booted from your media, at ${where}`);
   const proven = { address, fingerprint: proof.value.fingerprint };
@@ -284,7 +284,7 @@ const replacedNodeFailure = (
       `expected: ${replaced.fingerprint}`,
       `found at ${formatNodeAddress(address)}, booted from your media: ${fingerprint}`,
     ],
-    hint: `if it booted the media by mistake, boot it from its disk; if it was added again from another store, run \`cctl trust ${formatNodeAddress(address)}\`; to create the whole cluster again, run \`cctl forget ${replaced.address}\` first; if you erased or replaced only ${name}: ${command} --replace ${name}`,
+    hint: `if it booted the media by mistake, boot it from its disk; if it was added again from another store, run \`cctl trust ${formatNodeAddress(address)}\`; if the whole cluster is lost, add --restore; to create an empty one instead, run \`cctl forget ${replaced.address}\` first; if you erased or replaced only ${name}: ${command} --replace ${name}`,
   });
 
 async function noTerminalFailure({ context }: ApplySession, untrusted: readonly Sighting[]): Promise<Known<never>> {

@@ -8,7 +8,6 @@ import { type AppError, hasErrorCode } from "../../../lib/core/app-error.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { collectResults, ok } from "../../../lib/core/result.ts";
 import { planNodeMove } from "../../actions/move-node.ts";
-import type { SecretsByName } from "../../actions/secrets.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
@@ -25,7 +24,7 @@ import {
 import { buildMoveDryRun, planNewAddress } from "../plan/new-address.ts";
 import { type StorageEdit, listNewStorage, requireStorageFlag, splitStorageEdit } from "../plan/storage.ts";
 import { toTunnelFields } from "../plan/tunnel.ts";
-import type { ReadSecret } from "./secrets.ts";
+import { type ReadSecret, readSecrets } from "./secrets.ts";
 
 /** Returns an error only if a request or reading a secret fails. A node's refusal is returned in its `problems`. */
 export async function dryRunMachines(
@@ -64,16 +63,6 @@ const listSecretFiles = ({ document }: RenderedMachine): readonly SecretFileRef[
   [...listReferencedSecretFiles(document), ...listChartFiles(document)].filter(
     ({ name }) => name !== JOIN_TOKEN_SECRET,
   );
-
-async function readSecrets(files: readonly SecretFileRef[], readSecret: ReadSecret): Promise<Known<SecretsByName>> {
-  const secrets: Record<string, string> = {};
-  for (const file of files) {
-    const secret = await readSecret(file);
-    if (!secret.ok) return secret;
-    if (secret.value !== undefined) secrets[file.name] = secret.value;
-  }
-  return ok(secrets);
-}
 
 /** Tells a new machine which of its ports the file means. An older node ignores a header, but would refuse a field. */
 function toInterfaceHeader({ machine }: RenderedMachine): Readonly<Record<string, string>> {

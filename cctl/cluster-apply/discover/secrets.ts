@@ -4,10 +4,11 @@ import { isChartFileName, listChartFiles } from "../../../config/chart-files.ts"
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef } from "../../../config/secret-files.ts";
 import { type AppError, fail, hasErrorCode } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
-import { readSecretFileToSend } from "../../actions/secrets.ts";
+import { type SecretsByName, readSecretFileToSend } from "../../actions/secrets.ts";
 import { readLocalChartFiles } from "../../cli/chart-files.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { isUnknownRoute } from "../../client/too-old.ts";
+import type { Known } from "../../engine/model.ts";
 import {
   type ClusterSnapshot,
   type InspectedMachine,
@@ -57,6 +58,28 @@ export async function openSecretReader(
     return supplied.ok && isVrrp ? ok(supplied.value ?? generated) : supplied;
   };
   return ok({ read, vrrpPassword: inUse ?? generated });
+}
+
+/** A secret that the operator supplies is newer than the one in a backup. */
+export const withBackedUpSecrets =
+  (read: ReadSecret, backedUp: SecretsByName = {}): ReadSecret =>
+  async (file) => {
+    const supplied = await read(file);
+    const isBackedUp = Object.hasOwn(backedUp, file.name) && !isChartFileName(file.name);
+    return supplied.ok && supplied.value === undefined && isBackedUp ? ok(backedUp[file.name]) : supplied;
+  };
+
+export async function readSecrets(
+  files: readonly SecretFileRef[],
+  readSecret: ReadSecret,
+): Promise<Known<SecretsByName>> {
+  const secrets: Record<string, string> = {};
+  for (const file of files) {
+    const secret = await readSecret(file);
+    if (!secret.ok) return secret;
+    if (secret.value !== undefined) secrets[file.name] = secret.value;
+  }
+  return ok(secrets);
 }
 
 /**

@@ -2,10 +2,13 @@
 import { ok } from "../../../lib/core/result.ts";
 import { type ClusterMember, type Known, listMembers, runsControlPlane } from "../../engine/model.ts";
 import { readClusterState } from "../../engine/snapshot.ts";
-import type { ClusterSnapshot, InspectedMachine } from "../model.ts";
+import type { ClusterSnapshot, InspectedMachine, RenderedMachine } from "../model.ts";
 import { refuseFoundMachines } from "../plan/identity.ts";
+import { withRestoredReplacements } from "../plan/restore.ts";
 import { chooseFounder, keepsItsDocument } from "../plan/select.ts";
 import type { ApplySession } from "../session.ts";
+import { findNewestGoodBackup, findUnusedBackup } from "./backup.ts";
+import { findImageBundles } from "./bundles.ts";
 import { findAndClaimMachines } from "./claim.ts";
 import { checkDepartures, findDepartures } from "./departures.ts";
 import { renderDocuments } from "./documents.ts";
@@ -13,39 +16,73 @@ import { dryRunMachines } from "./dry-run.ts";
 import { inspectMachines } from "./inspect.ts";
 import { dryRunTaints } from "./labels.ts";
 import { planVolumeRestores } from "./restore-volumes.ts";
-import { openSecretReader } from "./secrets.ts";
+import { dryRunRestore } from "./restore.ts";
+import { type ReadSecret, openSecretReader, withBackedUpSecrets } from "./secrets.ts";
 import { addStrandedVolumes } from "./stranded-volumes.ts";
 
 /** Changes nothing, apart from claiming the new machines and having them generate their mesh keys. */
 export async function discoverCluster(session: ApplySession): Promise<Known<ClusterSnapshot>> {
-  const { context, cluster, request, record } = session;
   const claimed = await findAndClaimMachines(session);
   const found = claimed.ok ? await inspectMachines(session, claimed.value) : claimed;
   if (!found.ok) return found;
-  const pins = await context.store.nodes();
+  const pins = await session.context.store.nodes();
   if (!pins.ok) return pins;
+  const { cluster, request } = session;
   const refusal = refuseFoundMachines(session, found.value, pins.value);
   if (refusal) return ok({ cluster, request, founder: undefined, members: ok([]), departures: [], ...refusal });
+  return inspectCluster({ ...session, request: withRestoredReplacements(request, found.value) }, found.value);
+}
 
-  const facts = { cluster, request, ...chooseFounder(found.value), members: await readMembers(found.value) };
-  const leaving = await findDepartures(session, found.value, facts.members);
+async function inspectCluster(
+  session: ApplySession,
+  found: readonly InspectedMachine[],
+): Promise<Known<ClusterSnapshot>> {
+  const { context, cluster, request, record } = session;
+  const facts = { cluster, request, ...chooseFounder(found, request), members: await readMembers(found) };
+  const isRestoring = request.restore !== undefined && facts.founder !== undefined;
+  // The old members can leave only once the cluster is back, which is a matter for the next plan.
+  const leaving = isRestoring ? ok([]) : await findDepartures(session, found, facts.members);
   if (!leaving.ok) return leaving;
-  const rendered = await renderDocuments(session, found.value, { ...facts, departures: leaving.value });
+  const rendered = await renderDocuments(session, found, { ...facts, departures: leaving.value });
   if (!rendered.ok) return rendered;
   const secrets = await openSecretReader(session, rendered.value, facts);
   if (!secrets.ok) return secrets;
-
   const { read, vrrpPassword } = secrets.value;
+  const backups = await inspectBackups(session, rendered.value, facts.founder, read);
+  if (!backups.ok) return backups;
+
   const isUnfinished = rendered.value.some((one) => keepsItsDocument(one) && one.current?.text !== one.text);
-  const tried = await dryRunMachines(rendered.value, { ...facts, isUnfinished }, read);
-  if (!tried.ok) return tried;
-  const checked = await checkDepartures(session, { ...facts, machines: tried.value }, leaving.value);
-  const departures = await addStrandedVolumes(session, tried.value, checked);
-  const withVolumes = await planVolumeRestores(session, { ...facts, machines: tried.value });
+  const readSecret = withBackedUpSecrets(read, backups.value.restore?.backup.secrets);
+  const tried = await dryRunMachines(rendered.value, { ...facts, isUnfinished }, readSecret);
+  const supplied = tried.ok ? await findImageBundles(session, tried.value) : tried;
+  if (!supplied.ok) return supplied;
+  const planned = { ...facts, ...backups.value, machines: supplied.value };
+  const checked = await checkDepartures(session, planned, leaving.value);
+  const departures = await addStrandedVolumes(session, planned.machines, checked);
+  const withVolumes = await planVolumeRestores(session, planned);
   const machines = await dryRunTaints(context, { ...facts, machines: withVolumes, departures });
   const namesakes = record.listOthers().flatMap((other) => Object.values(other.record.machines));
   const isNameShared = namesakes.some(({ wasInService }) => wasInService);
-  return ok({ ...facts, machines, departures, isUnfinished, vrrpPassword, isNameShared });
+  return ok({ ...planned, machines, departures, isUnfinished, vrrpPassword, isNameShared });
+}
+
+/** Only a cluster that does not exist yet has a founder, and only then do its backups matter. */
+async function inspectBackups(
+  session: ApplySession,
+  machines: readonly RenderedMachine[],
+  founderName: string | undefined,
+  readSecret: ReadSecret,
+): Promise<Known<Pick<ClusterSnapshot, "restore" | "unusedBackup">>> {
+  const founder = machines.find(({ machine }) => machine.name === founderName);
+  if (founder === undefined) return ok({});
+  const search = { founder, machines, readSecret };
+  if (session.request.restore === undefined)
+    return ok({ unusedBackup: keepsItsDocument(founder) ? undefined : await findUnusedBackup(session, search) });
+  const backup = await findNewestGoodBackup(session, search);
+  if (!backup.ok) return backup;
+  session.record.selectById(backup.value.manifest.cluster.id);
+  const restore = await dryRunRestore(session, machines, founder, backup.value);
+  return restore.ok ? ok({ restore: restore.value }) : restore;
 }
 
 async function readMembers(machines: readonly InspectedMachine[]): Promise<Known<readonly ClusterMember[]>> {

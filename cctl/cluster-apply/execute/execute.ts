@@ -12,11 +12,12 @@ import type { ApplyPhase, ClusterPlan, MachinePhase, RollBackPhase } from "../mo
 import { listStayingControllers } from "../plan/lint.ts";
 import type { ApplySession } from "../session.ts";
 import { executeStorageAdditions } from "./add-storage.ts";
-import { runFirstBoots } from "./first-boots.ts";
+import { restoreFounder, runFirstBoots } from "./first-boots.ts";
 import { backUpControllers, growCluster } from "./grow.ts";
 import { executeMoves, executeReboots } from "./move-machines.ts";
 import { drainMachines, removeMembers, resetMachines } from "./remove-machines.ts";
 import { executeNodeUpdates } from "./update-nodes.ts";
+import { pushImageBundles } from "./uploads.ts";
 
 export function createApplyRun({ context, report, changes }: ApplySession, plan: ClusterPlan): Run {
   const { members, departures } = plan;
@@ -38,12 +39,14 @@ export function executeClusterPlan(session: ApplySession, plan: ClusterPlan): Pr
     move: (run, phase) => executeMoves(session, run, phase),
     "reboot-moved": executeReboots,
     "store-secrets": storeSecrets,
+    "push-images": pushImageBundles,
     "add-storage": executeStorageAdditions,
     backup: backUpControllers,
     grow: growCluster,
     "shared-change": executeSharedChange,
     "rolling-change": executeRollingChange,
     "update-nodes": executeNodeUpdates,
+    restore: (run) => restoreFounder(session, run, plan),
     join: (run, phase) => runFirstBoots(session, run, plan, phase),
   };
   return executePhases(createApplyRun(session, plan), plan.phases, executors);

@@ -18,7 +18,9 @@ import { forgetMediaKey } from "../../media/keys.ts";
 import { MAX_CONCURRENT_NODES } from "../../nodes/many-nodes.ts";
 import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
+import { toPrepareRestoreBody } from "../discover/restore.ts";
 import {
+  type CheckedBackup,
   type ClusterPlan,
   type MachinePhase,
   type PlannedMachine,
@@ -27,6 +29,7 @@ import {
 } from "../model.ts";
 import { type ApplySession, findCurrentClient, interruptedFailure } from "../session.ts";
 import { followMovedMachine } from "./save-machines.ts";
+import { createFirstBootUploader } from "./uploads.ts";
 
 /** With many machines, each is polled less often, so that the total rate of requests stays the same. */
 const MACHINES_AT_FULL_RATE = 20;
@@ -34,6 +37,8 @@ const WAITING_STATE = "has its document, and is not in service yet";
 
 interface FirstBoots {
   readonly session: ApplySession;
+  readonly run: Run;
+  readonly backup?: CheckedBackup | undefined;
   readonly intervalMs: number;
   /** Aborted when the run ends. */
   readonly signal: AbortSignal;
@@ -55,6 +60,7 @@ export async function runFirstBoots(
   const stop = new AbortController();
   const boots: FirstBoots = {
     session,
+    run,
     intervalMs: POLL_INTERVAL_MS * Math.max(1, machines.length / MACHINES_AT_FULL_RATE),
     signal: AbortSignal.any([stop.signal, session.context.io.signal]),
   };
@@ -104,17 +110,37 @@ export async function runFirstBoots(
   return failures.size === 0 ? ok(undefined) : summarizeFailures(machines, failures, finished);
 }
 
+/** The other machines install meanwhile, and then wait for their tokens. */
+export async function restoreFounder(
+  session: ApplySession,
+  run: Run,
+  plan: ClusterPlan,
+): Promise<Result<unknown, AppError>> {
+  const [founder, backup] = [plan.machines.find(({ label }) => label === plan.founder), plan.restore?.backup];
+  if (founder === undefined || backup === undefined) throw new Error("a restore was planned without its founder");
+  const sent = await sendDocuments(session, run, plan);
+  if (!sent.ok) return sent;
+  const { signal } = session.context.io;
+  run.changes.set(founder, "", WAITING_STATE);
+  const restored = await bringIntoService({ session, run, backup, intervalMs: POLL_INTERVAL_MS, signal }, founder);
+  if (!restored.ok)
+    return signal.aborted
+      ? interruptedFailure()
+      : summarizeFailures([founder], new Map([[founder, restored.error]]), new Set());
+  run.changes.set(founder, "", `restored the cluster from ${backup.name}`);
+  return restored;
+}
+
 async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan): Promise<Result<unknown, AppError>> {
   const machines = plan.machines.filter(({ action }) => action === "set-up");
   const failures = new Map<PlannedMachine, AppError>();
   const received: PlannedMachine[] = [];
   const send = async (one: PlannedMachine): Promise<void> => {
-    const { machine, client, text, secrets, current, answer, volumeRestore } = one;
+    const { machine, client, text, secrets, current, answer, bundles = [] } = one;
     const body = { document: text, secrets, ...(plan.request.acknowledgesPatch ? { acknowledge: true } : {}) };
-    const keySent = await sendRecoveryKeyIfNeeded(session.context, client, text);
-    const prepared =
-      keySent.ok && volumeRestore ? await client.post("/v1/volume-restore/prepare", volumeRestore.body) : keySent;
-    const response = prepared.ok ? await sendFirstDocument(client, body, answer) : prepared;
+    const prepared = await prepareFirstBoot(session, plan, one);
+    const headers = bundles.length === 0 ? {} : { "Corium-Await": "images" };
+    const response = prepared.ok ? await sendFirstDocument(client, body, answer, headers) : prepared;
     // A machine that has just rebooted from its disk may have started on the same document by itself.
     const hasStarted = !response.ok && response.error.code === "busy" && current?.text === text;
     if (!response.ok && hasErrorCode(response.error, "unreachable", "interrupted"))
@@ -147,12 +173,27 @@ async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan)
   return failures.size === 0 ? recorded : summarizeFailures(machines, failures, new Set());
 }
 
+/** Sends what must be on the machine before its document, because the document starts it. */
+async function prepareFirstBoot(
+  { context }: ApplySession,
+  { restore, founder }: ClusterPlan,
+  one: PlannedMachine,
+): Promise<Result<unknown, AppError>> {
+  const { client, text, volumeRestore } = one;
+  const isRestoring = restore !== undefined && one.label === founder;
+  const awaiting = isRestoring
+    ? await client.post("/v1/restore/prepare", toPrepareRestoreBody(one, restore.backup))
+    : ok(undefined);
+  const keySent = awaiting.ok ? await sendRecoveryKeyIfNeeded(context, client, text) : awaiting;
+  return keySent.ok && volumeRestore ? client.post("/v1/volume-restore/prepare", volumeRestore.body) : keySent;
+}
+
 /** Waits until one machine is in service, and sends its join token once the machine before it has joined. */
 async function bringIntoService(
-  { session, intervalMs, signal }: FirstBoots,
+  { session, run, backup, intervalMs, signal }: FirstBoots,
   planned: PlannedMachine,
-  turn: Pick<DeferredToken, "findPredecessor" | "obtain">,
-  onJoined: () => void,
+  turn?: Pick<DeferredToken, "findPredecessor" | "obtain">,
+  onJoined = (): unknown => undefined,
 ): Promise<Result<NodeClient, AppError>> {
   const { context, report } = session;
   const { machine, current } = planned;
@@ -162,9 +203,11 @@ async function bringIntoService(
     signal,
     onJoined,
     report: (activity) => report(machine.name, activity),
-    token: needsToken(planned)
-      ? { ...turn, secretName: JOIN_TOKEN_SECRET, mayHaveOldToken: current !== undefined }
-      : undefined,
+    upload: createFirstBootUploader(run, planned, backup),
+    token:
+      turn && needsToken(planned)
+        ? { ...turn, secretName: JOIN_TOKEN_SECRET, mayHaveOldToken: current !== undefined }
+        : undefined,
     async relocate() {
       const moved = await followMovedMachine(session, located);
       located = moved ?? located;

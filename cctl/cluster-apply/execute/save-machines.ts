@@ -140,6 +140,7 @@ function saveRecord(session: ApplySession, plan: ClusterPlan): Promise<Result<un
     plan.founder ?? machines.find((one) => isController(one) && one.document.join === undefined)?.machine.name;
   return record.save(entries, {
     endpoint: findEndpoint(cluster) ?? null,
+    ...(plan.restore && { clusterId: plan.restore.backup.manifest.cluster.id }),
     ...(founder && { founder }),
     ...(vrrpPassword && { vrrpPassword }),
   });

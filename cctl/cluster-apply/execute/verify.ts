@@ -1,8 +1,11 @@
 /** Waits until every machine that was not skipped is healthy and matches the file. */
+import { formatRunningWorkload } from "../../../api/messages/restored-workload.ts";
 import type { NodeAnswer } from "../../../api/wire.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
+import { printRestoredGrants } from "../../actions/restored-grants.ts";
+import { waitForRestoredWorkload } from "../../commands/restore/wait.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import {
@@ -62,6 +65,9 @@ export async function verifyMachines(
     return listFailing().length === 0 || isWaitingInVain();
   });
   if (context.io.signal.aborted) return interruptedFailure();
+  const clusterId = [...statuses.values()].find(({ role, clusterID }) => role !== "worker" && clusterID)?.clusterID;
+  const recorded = clusterId === undefined ? ok(undefined) : await session.record.save([], { clusterId });
+  if (!recorded.ok) return recorded;
   for (const [{ label }, { warnings }] of results)
     for (const warning of warnings) context.io.err(`${escapeControlChars(`${label}: warning: ${warning}`)}\n`);
   const failing = listFailing();
@@ -72,6 +78,21 @@ export async function verifyMachines(
     details: failing.flatMap((one) => (results.get(one)?.problems ?? []).map((problem) => `${one.label}: ${problem}`)),
     hint: `cctl status ${findCurrentClient(session, failing[0]).name}`,
   });
+}
+
+/** Waits until the backup's Nodes and pods run again. It does nothing unless the run has `--restore`. */
+export async function waitForRestoredCluster(
+  session: ApplySession,
+  { machines }: ClusterPlan,
+): Promise<Result<unknown, AppError>> {
+  const { context, request, waitMs } = session;
+  const restored = machines.find(({ status }) => status.bootstrapped && status.restore !== undefined);
+  if (request.restore === undefined || restored === undefined) return ok(undefined);
+  const client = findCurrentClient(session, restored);
+  const running = await waitForRestoredWorkload(context, client, Math.max(waitMs, SETTLE_TIMEOUT_MS));
+  if (running.ok) session.report(restored.label, formatRunningWorkload(running.value));
+  if (running.ok && !session.changes.isEmpty()) await printRestoredGrants(context, client);
+  return running;
 }
 
 /**

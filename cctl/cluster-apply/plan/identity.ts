@@ -11,6 +11,7 @@ import {
   problemFromError,
 } from "../model.ts";
 import type { ApplySession } from "../session.ts";
+import { lintRestoreRequest } from "./restore.ts";
 import {
   checkClusterIsReachable,
   checkFoundingMachineListed,
@@ -28,10 +29,12 @@ export function refuseFoundMachines(
 ): Pick<ClusterSnapshot, "machines" | "problems"> | undefined {
   const machines = listMisidentifiedMachines(session, found, { ...session, record: session.record.get(), pins });
   if (machines.length > 0) return { machines, problems: [] };
-  const unreachable = checkClusterIsReachable(found, session);
+  const unreachable = [...checkClusterIsReachable(found, session), ...lintRestoreRequest(found, session.request)];
   if (unreachable.length > 0) return { machines, problems: unreachable };
-  const { founder, problems } = chooseFounder(found);
-  const secondCluster = founder === undefined ? [] : checkNoSecondCluster(session, found);
+  const { founder, problems } = chooseFounder(found, session.request);
+  // A restore has its own check, that no controller of the backed-up cluster runs.
+  const secondCluster =
+    founder === undefined || session.request.restore !== undefined ? [] : checkNoSecondCluster(session, found);
   return secondCluster.length > 0 ? { machines, problems: [...problems, ...secondCluster] } : undefined;
 }
 

@@ -17,6 +17,8 @@ import { changesOnlyNode, updateKubernetesNodes } from "./labels.ts";
 import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
 import { moveMachines, openFirewalls, rebootMovedMachines } from "./move.ts";
 import { type InterimDocuments, planInterimDocuments } from "./pulls.ts";
+import { lintRestore, listBackedUpWorkers } from "./restore.ts";
+import { lintSpace } from "./space.ts";
 import { addStorage, changesOnlyStorage } from "./storage.ts";
 import { toTunnelFields } from "./tunnel.ts";
 
@@ -42,25 +44,37 @@ export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
     backUpBeforeGrowth(snapshot),
     // Nodes in service change first, so that they know a new machine as a peer and agree with it on shared settings.
     storeSecrets(snapshot),
+    pushImages(snapshot),
     addStorage(snapshot),
     ...changeMachinesInService(snapshot),
     joinNewMachines(snapshot),
     updateKubernetesNodes(snapshot),
   ];
-  const problems = [...snapshot.problems, ...lintCluster(snapshot), ...lintGrowth(snapshot)];
+  const problems = [
+    ...snapshot.problems,
+    ...[lintCluster, lintGrowth, lintRestore, lintSpace].flatMap((lint) => lint(snapshot)),
+  ];
   const planOf = (...phases: readonly ApplyPhase[]): ClusterPlan => ({
     ...snapshot,
     nextPlan,
     problems,
     phases: phases.filter(({ nodes }) => nodes.length > 0),
   });
+  if (nextPlan === "restore") return planOf(pushImages(snapshot), restoreCluster(snapshot, staying));
   // The other changes wait for a plan that knows the machines' new addresses, or their new keys after a reset.
   if (nextPlan === "move") return planOf(...repairs, ...moving);
   if (nextPlan === "reset") return planOf(...repairs, ...leaving);
   return planOf(...repairs, ...leaving, ...staying);
 }
 
-function findReasonToPlanAgain({ machines, members, request, isUnfinished }: ClusterSnapshot): ClusterPlan["nextPlan"] {
+function findReasonToPlanAgain({
+  machines,
+  members,
+  request,
+  isUnfinished,
+  restore,
+}: ClusterSnapshot): ClusterPlan["nextPlan"] {
+  if (restore !== undefined) return "restore";
   if (machines.some(({ action }) => action === "move")) return "move";
   if (machines.some(({ action }) => action === "replace")) return "reset";
   if (!members.ok && request.remove.size + request.replace.size > 0) return "members-unknown";
@@ -114,6 +128,31 @@ function removeResetMembers({ departures }: ClusterSnapshot): ApplyPhase {
 function storeSecrets({ machines }: ClusterSnapshot): ApplyPhase {
   const nodes = machines.filter(({ status, secrets }) => status.bootstrapped && Object.keys(secrets).length > 0);
   return { kind: "store-secrets", nodes, stops: [], steps: [`store the missing secrets on ${formatLabels(nodes)}`] };
+}
+
+/** A machine that runs from boot media gets its bundles later, once it is installed. */
+function pushImages({ machines }: ClusterSnapshot): ApplyPhase {
+  const nodes = machines.filter(({ bundles = [], status }) => bundles.length > 0 && status.setup?.isLive !== true);
+  return { kind: "push-images", nodes, stops: [], steps: [`upload the image bundles to ${formatLabels(nodes)}`] };
+}
+
+/**
+ * Sends every new machine its document, and brings the founder into service. The `later` phases need the restored cluster,
+ * so the next plan has them, but the operator agrees to their steps now.
+ */
+function restoreCluster(
+  { machines, founder, request, restore }: ClusterSnapshot,
+  later: readonly ApplyPhase[],
+): ApplyPhase {
+  const leaving = (restore ? listBackedUpWorkers(restore) : []).filter(
+    (name) => request.replace.has(name) || request.remove.has(name),
+  );
+  const steps = [
+    `restore the backup on ${founder}`,
+    ...(leaving.length === 0 ? [] : [`remove the backup's Nodes of the lost workers: ${leaving.join(", ")}`]),
+    ...later.flatMap((phase) => (phase.kind === "push-images" || phase.nodes.length === 0 ? [] : phase.steps)),
+  ];
+  return { kind: "restore", nodes: machines.filter(needsFirstBoot), stops: [], steps };
 }
 
 function toNodeChanges(
@@ -192,7 +231,7 @@ function changeDocuments(snapshot: ClusterSnapshot, interim?: InterimDocuments):
 const chooseBatchSize = (workerCount: number): number =>
   Math.max(DEFAULT_BATCH_SIZE, Math.ceil(workerCount / MAX_DEFAULT_BATCHES));
 
-function joinNewMachines({ machines, founder }: ClusterSnapshot): ApplyPhase {
+function joinNewMachines({ machines, founder, restore }: ClusterSnapshot): ApplyPhase {
   const nodes = machines.filter(needsFirstBoot);
   const joining = nodes.filter(({ machine }) => machine.name !== founder);
   const [controllers, workers] = [joining.filter(isController), joining.filter((one) => !isController(one))];
@@ -201,7 +240,7 @@ function joinNewMachines({ machines, founder }: ClusterSnapshot): ApplyPhase {
   );
   const steps = [
     ...(restoring.length === 0 ? [] : [`restore the volume data of ${formatLabels(restoring)}`]),
-    ...(founder === undefined ? [] : [`create the cluster on ${founder}`]),
+    ...(founder === undefined || restore !== undefined ? [] : [`create the cluster on ${founder}`]),
     ...(controllers.length === 0 ? [] : [`join the controllers, one at a time: ${formatLabels(controllers)}`]),
     ...(workers.length === 0 ? [] : [`join the workers: ${formatLabels(workers)}`]),
   ];

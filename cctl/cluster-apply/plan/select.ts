@@ -4,6 +4,7 @@ import type { Finding } from "../../../lib/core/finding.ts";
 import type { ClusterMember } from "../../engine/model.ts";
 import type { FoundingMachine, StoredClusterRecord } from "../../store/cluster-record.ts";
 import {
+  type ApplyRequest,
   type ClusterSnapshot,
   type InspectedMachine,
   formatMachineNames,
@@ -31,7 +32,10 @@ const hasFoundingDocument = (one: InspectedMachine): boolean =>
  * Chooses the machine that creates the cluster, or none if the cluster exists. A machine that already has such a
  * document stays the founder, even if it failed, because it may have created the datastore.
  */
-export function chooseFounder(machines: readonly InspectedMachine[]): {
+export function chooseFounder(
+  machines: readonly InspectedMachine[],
+  { restore }: ApplyRequest,
+): {
   readonly founder: string | undefined;
   readonly problems: readonly Finding[];
 } {
@@ -53,10 +57,10 @@ export function chooseFounder(machines: readonly InspectedMachine[]): {
       "no controller in the file is in service or can create the cluster, because each has a document with join";
     problems.push(planProblem("no-founder", message, "list the controller that creates or created the cluster"));
   }
-  if (!exists && members.length > 0) {
+  if (!exists && members.length > 0 && restore === undefined) {
     const message = `no controller in the file is in service, but these workers already belong to a cluster: ${formatMachineNames(members)}`;
     const hint =
-      "list a running controller, restore one with `cctl restore`, or reset the workers to start a new cluster";
+      "list a running controller, add --restore to restore the cluster from its backup, or reset the workers to start a new cluster";
     problems.push(planProblem("no-controller", message, hint));
   }
   return { founder: founder?.machine.name, problems };
@@ -71,20 +75,20 @@ export function checkClusterIsReachable(
   snapshot: Pick<ClusterSnapshot, "cluster" | "request">,
 ): readonly Finding[] {
   if (machines.some(({ status }) => status.bootstrapped && status.role !== "worker")) return [];
-  const { remove, replace } = snapshot.request;
-  const leaving = [...remove, ...replace].join(", ");
+  const { remove, replace, restore } = snapshot.request;
+  const leaving = restore === undefined ? [...remove, ...replace].join(", ") : "";
   const skipped = listSkippedMachines(snapshot).filter(isControllerMachine);
   // A skipped controller may only be off, and then nothing has to be restored.
   if (leaving !== "" && skipped.length === 0) {
     const message = `cannot remove or replace ${leaving}: no controller in the file is in service`;
     const hint =
-      "list a controller that stays, or leave out the flag to create a new cluster; the last one needs a restore onto its successor: cctl restore ADDR BACKUP";
+      "list a controller that stays; if all are lost, add --restore to restore the cluster from its backup, or leave out the flag to create a new cluster";
     return [planProblem("last-controller", message, hint)];
   }
   if (skipped.length === 0) return [];
   const message = `cannot skip ${skipped.map(({ name }) => name).join(", ")}: no other controller in the file is in service`;
   const hint =
-    "start a controller and leave out --skip; to create a cluster without a machine, take it out of the file";
+    "start a controller and leave out --skip; to create or restore a cluster without a machine, take it out of the file";
   return [planProblem("controller-skipped", message, hint)];
 }
 
@@ -107,6 +111,7 @@ export function checkFoundingMachineListed(
   const message = `refusing to create a second cluster: an earlier run told ${founding.name} (${founding.address ?? founding.mac}) to create this cluster, and that machine is not in the file`;
   const details = [
     "hint: list it again, or list another controller that is in service",
+    "hint: if that cluster is lost, add --restore to restore it from its backup",
     "hint: if this is another cluster, choose another name for it in cluster.name",
   ];
   const hint = `if you have wiped that cluster and want to start again, delete ${recordPath}`;

@@ -5,7 +5,7 @@ import { formatPlanSection } from "../../output/plan-section.ts";
 import { type StrandedVolume, formatStrandedVolumes } from "../../output/stranded-volumes.ts";
 import type { Survivor } from "./survey.ts";
 
-const formatAge = (ms: number): string =>
+export const formatAge = (ms: number): string =>
   ms < 0 ? "ahead of this machine's clock" : `${formatShortDuration(ms / 1000)} ago`;
 
 export function formatRestorePlan(

@@ -42,7 +42,7 @@ export async function waitForWorkload(
   return running;
 }
 
-async function waitForRestoredWorkload(
+export async function waitForRestoredWorkload(
   context: CctlContext,
   client: NodeClient,
   timeoutMs: number,

@@ -1,0 +1,81 @@
+/** Finds the image bundles that machines lack in the directory `images` next to the cluster file. */
+import { join } from "node:path";
+import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import { collectResults, err, ok } from "../../../lib/core/result.ts";
+import { type ImageBundle, isSameImageBundle, listImageBundlesToUpload } from "../../../lib/images/bundle.ts";
+import { unusableBundleError } from "../../../lib/images/check.ts";
+import { type BundleFile, bundleNameFromPath } from "../../actions/push-images.ts";
+import { DEFAULT_ARCHITECTURE, checkBundleFile } from "../../commands/images-check.ts";
+import type { Known } from "../../engine/model.ts";
+import { mapConcurrently } from "../../nodes/many-nodes.ts";
+import { type PlannedMachine, problemFromError } from "../model.ts";
+import type { ApplySession } from "../session.ts";
+
+const DIRECTORY_NAME = "images";
+const BUNDLE_FILE_NAME = /\.(?:tar|gz|tgz|zst|zstd|tzst)$/i;
+
+/** Returns an error only if a request fails. A bundle that is not at hand is one of the machine's `problems`. */
+export async function findImageBundles(
+  session: ApplySession,
+  machines: readonly PlannedMachine[],
+): Promise<Known<readonly PlannedMachine[]>> {
+  const planned = await mapConcurrently(machines, async (one): Promise<Known<PlannedMachine>> => {
+    const wanted = listNewBundles(one);
+    if (wanted.length === 0) return ok(one);
+    const listed = await one.client.get("/v1/images");
+    if (!listed.ok && listed.error.code !== "not-installed") return listed;
+    const { bundles = [], architecture = one.answer?.firstBoot?.architecture } = listed.ok ? listed.value.json : {};
+    // A reset erases the machine's bundles.
+    const kept = one.action === "replace" ? [] : bundles.filter(({ state }) => state !== "partial");
+    const missing = wanted.filter((bundle) => !kept.some((each) => isSameImageBundle(each, bundle)));
+    const found = await Promise.all(missing.map((bundle) => findBundleFile(session, one, bundle, architecture)));
+    return ok({
+      ...one,
+      bundles: found.flatMap((file) => (file.ok ? file.value : [])),
+      problems: [...one.problems, ...found.flatMap((file) => (file.ok ? [] : problemFromError(file.error)))],
+    });
+  });
+  return collectResults(planned);
+}
+
+function listNewBundles({ action, document, current }: PlannedMachine): readonly ImageBundle[] {
+  const running = action === "change" || action === "move" ? (current?.document.images ?? []) : [];
+  const wanted = action === "none" ? [] : listImageBundlesToUpload(document);
+  return wanted.filter((bundle) => !running.some((each) => isSameImageBundle(each, bundle)));
+}
+
+/** The hash identifies the file. Its name only decides which one is read first. */
+async function findBundleFile(
+  { context, secretSources, checkedBundles }: ApplySession,
+  { client, status }: PlannedMachine,
+  { name, sha256 }: ImageBundle,
+  architecture: string | undefined,
+): Promise<Known<BundleFile>> {
+  const directory = secretSources.directory && join(secretSources.directory, DIRECTORY_NAME);
+  const listed = directory === undefined ? ok([]) : await context.files.list(directory);
+  if (!listed.ok && listed.error.code !== "ENOENT") return listed;
+  const hasName = (file: string): number => Number(bundleNameFromPath(file) === name);
+  const files = (listed.ok ? listed.value : []).filter((file) => BUNDLE_FILE_NAME.test(file));
+  const details: string[] = [];
+  for (const file of files.toSorted((a, b) => hasName(b) - hasName(a))) {
+    const path = join(directory ?? "", file);
+    const key = `${architecture} ${path}`;
+    const checking = checkedBundles.get(key) ?? checkBundleFile(context, path, architecture ?? DEFAULT_ARCHITECTURE);
+    checkedBundles.set(key, checking);
+    const report = await checking;
+    if (!report.ok || report.value.sha256 !== sha256) {
+      details.push(report.ok ? `${path} has sha256 ${report.value.sha256}` : describeUnread(path, report.error));
+      continue;
+    }
+    // A machine whose architecture is unknown checks the bundle itself.
+    const defect = architecture === undefined ? undefined : report.value.defect;
+    return defect === undefined ? ok({ ...report.value, name, path }) : err(unusableBundleError(path, defect));
+  }
+  const push = status.setup?.isLive === true ? "" : `, or run \`cctl images push ${client.name} FILE --name ${name}\``;
+  return fail("not-pushed", `image bundle ${name} with sha256 ${sha256} was not found`, {
+    details,
+    hint: `put its file, or a link to it, in ${DIRECTORY_NAME}/ next to the cluster file${push}`,
+  });
+}
+
+const describeUnread = (path: string, error: AppError): string => `${path}: ${(error.cause ?? error).message}`;

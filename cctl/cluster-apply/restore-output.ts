@@ -1,0 +1,104 @@
+/** Formats what the plan and the result of `cctl cluster apply` say about backups. */
+import { toBackupClusterId } from "../../lib/archive/names.ts";
+import { formatAge } from "../commands/restore/output.ts";
+import type { ChangeRecord } from "../engine/record.ts";
+import { formatPlanSection } from "../output/plan-section.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { type ClusterPlan, type PlannedRestore, isNamedIn } from "./model.ts";
+import { listBackedUpWorkers } from "./plan/restore.ts";
+
+export function formatRestore(plan: ClusterPlan): readonly string[] {
+  const { restore } = plan;
+  if (restore === undefined) return [];
+  const { backup, preview, oldControllers, ageMs } = restore;
+  const { hostname, at, cluster } = backup.manifest;
+  const toCheck = oldControllers.map(
+    ({ name, address, isRunning }) =>
+      `${name}${address === undefined ? "" : ` (${address})`} ${isRunning ? "is still running" : "does not respond; make sure that it is off, not just unreachable"}`,
+  );
+  return [
+    ...[
+      `restore from ${backup.name} (${backup.place})`,
+      `  made by ${hostname} of cluster ${toBackupClusterId(cluster.id)} at ${at}, ${formatAge(ageMs)}`,
+      "  its checksums are correct; they do not prove who wrote it, so check the node and the time",
+    ].map((line) => escapeControlChars(line)),
+    ...formatPlanSection("lost", [
+      `every change to the cluster's objects since ${at}`,
+      ...(preview.ok ? preview.value.lost : []),
+    ]),
+    ...formatPlanSection("old controllers that must be powered off", toCheck),
+    ...formatPlanSection("warnings", listRestoreWarnings(plan, restore)),
+  ];
+}
+
+function listRestoreWarnings({ cluster, request, machines }: ClusterPlan, restore: PlannedRestore): readonly string[] {
+  const { backup, preview } = restore;
+  const { withoutQuorum, hostname, nodes, volumes, predecessors } = backup.manifest;
+  const listed = new Set(cluster.machines.map(({ name }) => name.toLowerCase()));
+  const absent = listBackedUpWorkers(restore).filter(
+    (name) => request.skip.has(name) || !(listed.has(name) || request.remove.has(name)),
+  );
+  const newer = machines.filter(
+    ({ status, machine }) => status.bootstrapped && nodes !== undefined && !isNamedIn(new Set(nodes), machine),
+  );
+  const stranded = [
+    ...new Set(volumes?.flatMap(({ node }) => (listed.has(node) || node === hostname.toLowerCase() ? [] : node))),
+  ];
+  const hasCopies = machines.some(({ document }) => document.backup?.volumes !== undefined);
+  const when = (condition: boolean, line: string): readonly string[] => (condition ? [line] : []);
+  return [
+    ...backup.warnings,
+    ...when(
+      withoutQuorum === true,
+      `${hostname} had no etcd quorum when it made the backup, so earlier changes may be missing too`,
+    ),
+    ...(preview.ok ? preview.value.warnings.map((warning) => warning.replaceAll(/\n\s*/g, "; ")) : []),
+    ...when(
+      !hasCopies && predecessors !== undefined,
+      "the backup's document has backup.volumes and the file does not, so the copies of the volumes are NOT restored",
+    ),
+    ...when(
+      !hasCopies && predecessors === undefined && machines.some(({ document }) => document.volumes !== undefined),
+      "the file has no backup.volumes, so pods whose volumes were on lost machines cannot start",
+    ),
+    ...when(
+      stranded.length > 0,
+      `the volumes of ${stranded.join(", ")} are not restored, because the file has no machine of that name`,
+    ),
+    ...absent.map(
+      (name) =>
+        `the workload is incomplete until ${name} is back; if it is gone for good, leave it out of the file and pass --remove ${name}`,
+    ),
+    ...newer.map(({ label }) => `${label} joined after the backup; afterward, run: cctl restart ${label} k0sworker`),
+  ];
+}
+
+export const formatUnusedBackup = ({ unusedBackup: backup, request }: ClusterPlan): readonly string[] =>
+  backup === undefined
+    ? []
+    : [
+        `warning: this plan creates a new, EMPTY cluster, but backups of this cluster exist: ${backup.name} (${backup.place})`,
+        `  to restore the cluster instead: ${request.command} --restore`,
+      ].map((line) => escapeControlChars(line));
+
+/** A second run of a finished restore must not look like another restore. */
+export function describeEarlierRestore({ request, machines }: ClusterPlan, changes: ChangeRecord): readonly string[] {
+  const restored = machines.find(({ status }) => status.restore !== undefined);
+  if (request.restore === undefined || restored === undefined || !changes.isEmpty()) return [];
+  return [
+    `the cluster was restored earlier, from ${restored.status.restore?.backup}, and was not restored again`,
+    `to return a running cluster to a backup: cctl restore ${restored.client.name} FILE`,
+  ];
+}
+
+/** The JSON has neither the backup's document nor its secrets. */
+export const toRestoreJson = (plan: ClusterPlan, restore: PlannedRestore): object => ({
+  backup: restore.backup.name,
+  place: restore.backup.place,
+  at: restore.backup.manifest.at,
+  hostname: restore.backup.manifest.hostname,
+  clusterID: restore.backup.manifest.cluster.id,
+  lost: restore.preview.ok ? restore.preview.value.lost : [],
+  oldControllers: restore.oldControllers,
+  warnings: listRestoreWarnings(plan, restore),
+});
