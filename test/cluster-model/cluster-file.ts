@@ -19,6 +19,8 @@ export interface ClusterFile {
   entries: Entry[];
   /** The version of the file's add-on, if it has one. */
   addonVersion?: string;
+  /** The public key to which the controllers encrypt their backups, if they make any. */
+  backupRecipient?: string;
   /** How often each setting has been edited. */
   readonly revisions: Record<(typeof SETTINGS)[number], number>;
 }
@@ -54,9 +56,17 @@ export function writeClusterFile({ operator }: Site, file: ClusterFile): void {
   const ha = { enabled: true, virtualIP: "10.0.0.50/24" };
   const repository = { name: "depot", url: "https://charts.example.net" };
   const addons = [{ name: "web", chart: "depot/web", version: file.addonVersion, namespace: "web", repository }];
+  const s3 = { endpoint: "https://s3.test", bucket: "shop", accessKeyId: "id", secretAccessKey: "key" };
+  const backup = file.backupRecipient && { backup: { enabled: true, recipients: [file.backupRecipient], s3 } };
   const content = {
     all: { cluster: { name: "shop", endpoint: "10.0.0.50", subjectAltNames }, time: { servers }, registries },
-    controllers: { manifests, k0s: { patch }, ...(file.hasVip && { ha }), ...(file.addonVersion && { addons }) },
+    controllers: {
+      manifests,
+      k0s: { patch },
+      ...backup,
+      ...(file.hasVip && { ha }),
+      ...(file.addonVersion && { addons }),
+    },
     workers: { node },
     ...(file.hasMesh && { mesh: { network: "10.9.0.0/23" } }),
     machines: file.entries.map(({ machine, role }) => ({ name: machine.name, role, address: machine.host })),

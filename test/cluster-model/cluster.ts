@@ -20,6 +20,8 @@ export const DURATIONS_MS = {
 /** No check can be relied on to see a failure that is more recent than this. */
 const UNNOTICED_FAILURE_MS = 60_000;
 
+export const CLUSTER_ID = "c".repeat(64);
+
 export interface StoredDocument {
   readonly text: string;
   readonly document: Document;
@@ -45,6 +47,8 @@ export interface Machine {
   written: StoredDocument | undefined;
   readonly secrets: Map<string, string>;
   meshKey: string | undefined;
+  /** The backup that the first boot restores. `upload` is what the machine has received of it since it started. */
+  restore?: { readonly name: string; readonly sha256: string; upload?: Uint8Array | "accepted" | undefined };
   hubKey?: string | undefined;
   /** The version that runs, the one that was downloaded, and the one in the other slot. */
   readonly releases: { running: string; offered?: string; staged?: string | undefined };
@@ -89,6 +93,9 @@ export interface Cluster {
   runCount: number;
   keyCount: number;
   lease?: LeaseAnswer | undefined;
+  /** The files in the bucket, and the members that the newest good one holds. */
+  readonly bucket: Map<string, Uint8Array>;
+  backedUpNodes?: Cluster["nodes"];
 }
 
 export const createCluster = (): Cluster => ({
@@ -96,6 +103,7 @@ export const createCluster = (): Cluster => ({
   machines: [],
   etcd: new Set(),
   nodes: new Map(),
+  bucket: new Map(),
   events: [],
   violations: [],
   failedAtMs: -Infinity,
@@ -192,6 +200,7 @@ export function powerOff(cluster: Cluster, machine: Machine): void {
   machine.isOn = false;
   machine.bootCount += 1;
   machine.decide = undefined;
+  if (machine.restore !== undefined) machine.restore.upload = undefined;
   for (const disconnect of machine.connections) disconnect();
 }
 

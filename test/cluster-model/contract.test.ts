@@ -7,6 +7,7 @@ import { runProcess } from "./process.ts";
 import type { Reply } from "./reply.ts";
 import { ROUTES } from "./routes.ts";
 import { createRunningCluster } from "./running-cluster.ts";
+import { backUpCluster, replaceMachines } from "./lost-site.ts";
 
 const headers = new Headers({ "content-type": "application/json", "corium-version": "" });
 const splitRoute = (route: string) => route.split(" ") as [method: string, path: string];
@@ -17,8 +18,9 @@ test("every route of the model is a real one", () => {
 
 test("every route of the model responds as the real one is described", async () => {
   const [violations, untried] = [new Set<string>(), new Set(Object.keys(ROUTES))];
-  const onReply = (route: string, { status, json }: Reply): void => {
+  const onReply = (route: string, { status, json, bytes }: Reply): void => {
     if (status < 300) untried.delete(route);
+    if (bytes !== undefined) return;
     const found = findOpenApiViolations(...splitRoute(route), { status, headers, text: JSON.stringify(json) });
     // The model has no headers of its own.
     for (const violation of found) if (!/the header \S+ is missing/.test(violation)) violations.add(violation);
@@ -29,6 +31,9 @@ test("every route of the model responds as the real one is described", async () 
   await apply("", ({ route }) => (route.endsWith("confirm") ? "kill-before" : undefined));
   site.deleteFromFile("m4");
   await apply("--remove m4");
+  await backUpCluster(site, file);
+  await replaceMachines(site, file.entries);
+  await apply("--restore --powered-off m1,m2");
   for (const prepare of Object.values(MAINTENANCE)) await runProcess(site, `${prepare(site, file).command} --yes`);
   file.addonVersion = ADDON_VERSIONS.broken;
   await apply();

@@ -17,7 +17,9 @@ const ADMISSIONS: Readonly<Record<string, RegExp>> = {
   "shared settings confirmed": /k0s settings (applied|unknown|failed|rolled back before)/,
   canceled: /roll(ed|s) back/,
   "secrets sent": /secrets/,
-  "first document sent": /its document|(joined|created) the cluster/,
+  "first document sent": /its document|(joined|created|restored) the cluster/,
+  "restore prepared": /the backup|its document|restored the cluster/,
+  "backup sent": /its document|restored the cluster/,
   "token sent": /its document|joined the cluster/,
   "cordon sent": /cordoned|drained/,
   "drain sent": /cordoned|drained/,
@@ -32,7 +34,7 @@ const CLAIMS: readonly (readonly [RegExp, string])[] = [
   [/k0s settings applied$/, "shared settings applied"],
   [/(configuration|change|settings) (failed and was )?rolled back/, "rolled back"],
   [/^secrets stored$/, "secrets stored"],
-  [/^(joined|created) the cluster$/, "joined"],
+  [/^(joined|created) the cluster$|^restored the cluster/, "joined"],
   [/^taints updated$/, "taints updated"],
   [/^cordoned$/, "cordoned"],
   [/^drained$/, "drained"],
@@ -64,7 +66,8 @@ function* checkOnlyPlannedChanges({ command, events, output, requests, file }: F
     if (!isRequested) continue;
     if (!steps.split(/[\s,:]+/).includes(machine.name) || command.includes("--dry-run"))
       yield `${machine.name}: ${kind}, although no step of the plan names it`;
-    if (/^(reset|removal|drain|cordon)/.test(kind) && !leaving.includes(machine.name))
+    const isLost = command.includes("--restore") && !machine.isOn;
+    if (/^(reset|removal|drain|cordon)/.test(kind) && !leaving.includes(machine.name) && !isLost)
       yield `${machine.name}: ${kind}, although no flag names it`;
   }
 }

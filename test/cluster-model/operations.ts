@@ -8,6 +8,7 @@ import {
   type ModelOperation,
   type StoredDocument,
   createFingerprint,
+  findOpenOperation,
   hasQuorum,
   isK0sUp,
   listTaints,
@@ -127,17 +128,21 @@ function checkSharedSettingsAgree({ cluster, machine }: Target, { document }: St
 /** Starts the first boot, which waits for a join token if the document has `join`. */
 export function startFirstBoot(target: Target): void {
   const { cluster, machine } = target;
-  const operation = startOperation(target, "bootstrap");
+  // A first boot that waits for its backup has not started its operation, and takes another document.
+  if (machine.restore !== undefined && machine.restore.upload !== "accepted") return;
+  const operation = findOpenOperation(machine) ?? startOperation(target, "bootstrap");
   const join = async (): Promise<void> => {
-    const { stored } = machine;
+    const { stored, restore } = machine;
     if (stored === undefined) throw new Error(`${machine.name} has no document`);
+    if (restore !== undefined && restore.upload !== "accepted") return;
     const { role, join: joinBlock } = stored.document;
     // etcd accepts a new member only while all the others are up.
     const canJoin = (): boolean =>
       machine.secrets.has("join-token") && (role === "worker" ? hasQuorum(cluster) : [...cluster.etcd].every(isK0sUp));
-    if (joinBlock === undefined && cluster.etcd.size > 0)
+    if (joinBlock === undefined && restore === undefined && cluster.etcd.size > 0)
       cluster.violations.push(`${machine.name} created a second cluster`);
     await work(cluster, machine, DURATIONS_MS.join);
+    if (restore !== undefined) replaceClusterData(target);
     while (joinBlock !== undefined && !canJoin()) await work(cluster, machine, DURATIONS_MS.join);
     const namesakes = [...cluster.etcd, cluster.nodes.get(machine.name)?.machine ?? machine];
     if (namesakes.some((other) => other !== machine && other.name === machine.name))
@@ -153,6 +158,16 @@ export function startFirstBoot(target: Target): void {
   };
   machine.recover = () => void join();
   machine.recover();
+}
+
+/** The model has no fencing, so an old controller that runs is a second cluster with the same identity. */
+function replaceClusterData({ cluster, machine }: Target): void {
+  for (const other of cluster.etcd)
+    if (other.isOn) cluster.violations.push(`${machine.name} restored the cluster while ${other.name} was running it`);
+  cluster.etcd.clear();
+  cluster.nodes.clear();
+  for (const [name, node] of cluster.backedUpNodes ?? [])
+    if (node.machine.stored?.document.role === "worker") cluster.nodes.set(name, { ...node });
 }
 
 export function startReset(target: Target, keepsClaim: boolean): ModelOperation {

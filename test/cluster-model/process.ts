@@ -1,5 +1,6 @@
 /** Runs the whole cctl as a process that can be killed, on a network to the model's machines that can fail. */
 import { openCctlStore } from "../../cctl/store/store.ts";
+import { streamFromChunks } from "../../lib/archive/stream.ts";
 import type { NodeHttpRequest, NodeHttpResponse, OpenNodeConnection } from "../../lib/client/connection.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Clock } from "../../lib/core/ports.ts";
@@ -98,10 +99,10 @@ async function serve(target: Target, call: NodeHttpRequest, route: string, isOpe
   const { path, body, headers, onLine } = call;
   return handle({
     ...target,
-    body: (typeof body === "string" ? JSON.parse(body) : undefined) as never,
+    body: (typeof body === "string" ? JSON.parse(body) : body) as never,
     query: new URLSearchParams(path.split("?")[1]),
     isDryRun: path.includes("dryRun=true"),
-    id: /operations\/([^/?]+)/.exec(path)?.[1] ?? "",
+    id: /(?:operations|stored)\/([^/?]+)/.exec(path)?.[1] ?? "",
     etag: headers?.["If-Match"],
     sendLine:
       onLine &&
@@ -138,8 +139,8 @@ export async function runProcess(site: Site, line: string, chooseFault?: ChooseF
   type Response = Result<NodeHttpResponse, AppError>;
   function send(destination: Destination, call: NodeHttpRequest, signal: AbortSignal | undefined): Promise<Response> {
     const { machine } = destination;
-    const route = `${call.method} ${call.path.replace(/\?.*/, "").replace(/(?<=operations\/)[^/]+/, "ID")}`;
-    const isWrite = call.method !== "GET" && !/dryRun=true|\/(spare|announce)$/.test(call.path);
+    const route = `${call.method} ${call.path.replace(/\?.*/, "").replace(/(?<=operations\/|stored\/)[^/]+/, "ID")}`;
+    const isWrite = call.method !== "GET" && !/dryRun=true|\/(spare|announce)$|\/stored/.test(call.path);
     const request = { machine, route, isWrite };
     const fault = isGone ? "kill-before" : chooseFault?.(request);
     const { promise, resolve, reject } = Promise.withResolvers<Response>();
@@ -150,8 +151,10 @@ export async function runProcess(site: Site, line: string, chooseFault?: ChooseF
     };
     const disconnect = (): void => end(fail("unreachable", `${machine.name} disconnected`));
     const interrupt = (): void => end(fail("interrupted", "interrupted"));
-    const respond = ({ status, json }: Reply): void =>
+    const respond = ({ status, json, bytes }: Reply): void => {
+      if (bytes !== undefined && fault === undefined) call.onStream?.(streamFromChunks(bytes));
       end(ok({ status, headers: HEADERS, body: JSON.stringify(json) }));
+    };
     machine.connections.add(disconnect);
     signal?.addEventListener("abort", interrupt);
     if (fault === "error") respond(refuse("state", "failed to read the state database", 503));

@@ -6,7 +6,7 @@ export interface ModelRequest<Body = unknown> extends Target {
   readonly body: Body;
   readonly query: URLSearchParams;
   readonly isDryRun: boolean;
-  /** The ID in the path of an operation's route. */
+  /** The ID of the operation or the name of the backup in the path. */
   readonly id: string;
   readonly etag: string | undefined;
   /** Sends one line of a stream. Returns false once the client has gone. */
@@ -16,6 +16,8 @@ export interface ModelRequest<Body = unknown> extends Target {
 export interface Reply {
   readonly status: number;
   readonly json: object;
+  /** The body of a download. */
+  readonly bytes?: Uint8Array;
 }
 
 export const reply = <Json extends object>(json: Json, status = 200): Reply => ({ status, json });

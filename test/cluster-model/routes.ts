@@ -18,16 +18,18 @@ import {
   isK0sUp,
   work,
   ADDON_VERSIONS,
+  CLUSTER_ID,
   hasBrokenAddon,
 } from "./cluster.ts";
 import { decideChange, getConfig, postConfig } from "./config-routes.ts";
 import { KUBECONFIG_ROUTES } from "./kubeconfig-routes.ts";
 import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
 import { MAINTENANCE_ROUTES } from "./maintenance-routes.ts";
+import { RESTORE_ROUTES, isUploadDue } from "./restore-routes.ts";
 
 const HEARTBEAT_MS = 5_000;
 
-/** Operation IDs are written as `ID`. */
+/** Operation IDs and the names of backups are written as `ID`. */
 export const ROUTES: Readonly<Record<string, (request: ModelRequest<never>) => Reply | Promise<Reply>>> = {
   "GET /v1/health": () => reply({ status: "ok", version: "" }),
   "GET /v1/node": ({ cluster, machine }) => reply(describeMachine(cluster, machine)),
@@ -44,6 +46,7 @@ export const ROUTES: Readonly<Record<string, (request: ModelRequest<never>) => R
     secrets.has("vrrp") ? reply({ password: secrets.get("vrrp") }) : refuse("secret-missing", "no password"),
   ...KUBECONFIG_ROUTES,
   ...MAINTENANCE_ROUTES,
+  ...RESTORE_ROUTES,
   "POST /v1/join-token": withEtcd(() => reply({ token: "token", id: "1", role: "worker", server: "", expiresAt: "" })),
   "GET /v1/upgrade/cluster": withEtcd(getCluster),
   "POST /v1/upgrade/spare": withEtcd(spareController),
@@ -94,17 +97,27 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
     storage: { arrays: [], mounts: [] },
     overlay: [],
     config: { state: "unconfigured", reasons: [] },
+    ...(machine.restore && {
+      restore: {
+        backup: machine.restore.name,
+        clusterID: CLUSTER_ID,
+        ...(isUploadDue(machine) && { isUploadDue: true }),
+      },
+    }),
     ...(open && { operation: { id: open.id, kind: open.kind } }),
   };
   const role = stored?.document.role;
   if (!isInService || role === undefined)
-    return { ...blank, setup: { isLive: false, state: open ? "running" : "idle", macAddresses: [] } };
+    return {
+      ...blank,
+      setup: { isLive: false, state: isUploadDue(machine) ? "waiting" : open ? "running" : "idle", macAddresses: [] },
+    };
   return {
     ...blank,
     bootstrapped: true,
     phase: "in-service",
     role,
-    clusterID: "model",
+    clusterID: CLUSTER_ID,
     ...(machine.kubeletCertificate === "expired" && {
       certificates: [{ name: "kubelet client", notAfter: "", daysLeft: -1, renewal: "" }],
     }),

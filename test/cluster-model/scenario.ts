@@ -30,6 +30,7 @@ import {
   runProcess,
 } from "./process.ts";
 import { MAINTENANCE, type Maintenance } from "./maintenance.ts";
+import { backUpCluster, replaceMachines } from "./lost-site.ts";
 
 const ROUNDS = 4;
 /** Each hint may add one flag, or have the operator start the machines that are down. */
@@ -104,7 +105,33 @@ export async function playScenario(seed: string): Promise<void> {
   if (file.addonVersion !== undefined) await failAddonUpgrade(scenario);
   const { renewal, upgrade, names, vrrp, registry } = MAINTENANCE;
   const rotation = dice.pick([file.hasVip ? vrrp : names, ...(file.revisions.registry > 0 ? [registry] : [])]) ?? names;
+  await restoreLostSite(scenario);
   for (const prepare of [renewal, rotation, upgrade]) await maintain(scenario, prepare(site, file));
+}
+
+/** All controllers and some workers are lost. The model itself notices a second cluster, empty or restored. */
+async function restoreLostSite(scenario: Scenario): Promise<void> {
+  const { site, file, dice, story, lost } = scenario;
+  await backUpCluster(site, file);
+  const gone = file.entries.filter(({ role }) => role !== "worker" || dice.chance(60));
+  const old = gone.map(({ machine }) => machine);
+  const controllers = gone.filter(({ role }) => role !== "worker");
+  const survivor = dice.chance(40) ? dice.pick(controllers) : undefined;
+  const overlooked = survivor?.machine;
+  await replaceMachines(site, gone, survivor);
+  for (const machine of old) lost.add(machine);
+  story.push(
+    `# ${old.map(({ name }) => name).join(", ")} are lost${overlooked ? `, but ${overlooked.name} still runs` : ""}`,
+  );
+  scenario.command = `${APPLY_COMMAND} --restore --powered-off ${controllers.map(({ machine }) => machine.name).join(",")}`;
+  if (overlooked !== undefined) {
+    if ((await run(scenario)).events.length > 0) failWith(scenario, ["a restore started beside a running controller"]);
+    powerOff(site.cluster, overlooked);
+  }
+  for (let count = 1 + dice.below(3); count > 0; count -= 1) await runWithBadLuck(scenario);
+  await converge(scenario);
+  if (![...site.cluster.etcd].some(({ restore }) => restore !== undefined))
+    failWith(scenario, ["nothing was restored"]);
 }
 
 /** The invariants allow neither the upgrade nor its rerun to succeed. */

@@ -175,14 +175,14 @@ async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan)
 
 /** Sends what must be on the machine before its document, because the document starts it. */
 async function prepareFirstBoot(
-  { context }: ApplySession,
+  { context, changes }: ApplySession,
   { restore, founder }: ClusterPlan,
   one: PlannedMachine,
 ): Promise<Result<unknown, AppError>> {
   const { client, text, volumeRestore } = one;
-  const isRestoring = restore !== undefined && one.label === founder;
-  const awaiting = isRestoring
-    ? await client.post("/v1/restore/prepare", toPrepareRestoreBody(one, restore.backup))
+  const body = restore !== undefined && one.label === founder ? toPrepareRestoreBody(one, restore.backup) : undefined;
+  const awaiting = body
+    ? changes.track(one, "", "waits for the backup", await client.post("/v1/restore/prepare", body))
     : ok(undefined);
   const keySent = awaiting.ok ? await sendRecoveryKeyIfNeeded(context, client, text) : awaiting;
   return keySent.ok && volumeRestore ? client.post("/v1/volume-restore/prepare", volumeRestore.body) : keySent;

@@ -64,7 +64,7 @@ export function chooseBackups<T extends StoredBackup>(
   if (rivals.length > 0) {
     const newest = [own, ...rivals].flatMap((group) => group.slice(0, 1));
     return refuse(
-      "several clusters have controllers with these names, and your store does not record which is this one",
+      "several clusters have controllers with these names, and your store has no cluster ID for these machines",
       newest,
     );
   }
@@ -80,7 +80,7 @@ export function chooseBackups<T extends StoredBackup>(
         ),
       ),
       ...(identity.clusterId === undefined
-        ? ["your store does not record the cluster's ID, so the backup was matched by its names alone"]
+        ? ["your store has no cluster ID for these machines, so the backup was matched by its names alone"]
         : []),
     ],
   });

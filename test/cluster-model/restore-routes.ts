@@ -1,0 +1,71 @@
+/** The model's routes for a restore at the first boot. The backups are real files, which cctl decrypts and verifies. */
+import type { BackupsAnswer } from "../../api/backup.ts";
+import type { PrepareRestoreAnswer, PrepareRestoreBody, RestoreAnswer, RestoreBody } from "../../api/restore.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import { type Machine, findOpenOperation, isK0sUp } from "./cluster.ts";
+import { noteRequest, startFirstBoot } from "./operations.ts";
+import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
+
+export const isUploadDue = ({ restore, stored, isInService }: Machine): boolean =>
+  !isInService && stored !== undefined && restore !== undefined && restore.upload !== "accepted";
+
+/** Like a node, the model probes only the addresses that are in the backup. */
+function prepareRestore(request: ModelRequest<PrepareRestoreBody>): Reply {
+  const { cluster, machine, body, isDryRun } = request;
+  const { name, sha256, manifest } = body.backup;
+  if (machine.restore?.sha256 !== sha256 && findOpenOperation(machine) !== undefined)
+    return refuse("busy", "the first boot has started");
+  const former = manifest.controllers.map((old) => ({
+    name: old.name,
+    address: old.address ?? "",
+    isAnswering: [...cluster.etcd].some((other) => other.host === old.address && isK0sUp(other)),
+  }));
+  if (!isDryRun) {
+    noteRequest(request, "restore prepared");
+    if (machine.restore?.sha256 !== sha256) machine.restore = { name, sha256 };
+  }
+  return reply<PrepareRestoreAnswer>({ lost: [], warnings: [], former });
+}
+
+function receiveBackup({ machine: { restore }, body }: ModelRequest<Uint8Array>): Reply {
+  if (restore !== undefined && restore.upload !== "accepted") restore.upload = body;
+  return reply({ receivedBytes: body.length });
+}
+
+function acceptBackup(request: ModelRequest<RestoreBody>): Reply {
+  const { machine, body } = request;
+  const { restore } = machine;
+  if (restore === undefined || !isUploadDue(machine)) return refuse("busy", "the node does not wait for a backup");
+  if (restore.upload === undefined || sha256Of(restore.upload) !== body.sha256 || body.sha256 !== restore.sha256)
+    return refuse("upload", "the uploaded backup is no longer on the node");
+  restore.upload = "accepted";
+  noteRequest(request, "backup sent");
+  startFirstBoot(request);
+  const backup = { at: "", hostname: "", cluster: "shop" };
+  const plan = { backup, lost: [], kept: [], warnings: [], former: [], isJoinable: true, isOnDataDisk: false };
+  return reply<RestoreAnswer>({ ...plan, status: "restoring", onto: "first-boot", hostname: machine.name }, 202);
+}
+
+export const RESTORE_ROUTES = {
+  "POST /v1/restore/stored": ({ cluster }: ModelRequest): Reply =>
+    reply<BackupsAnswer>({
+      backups: [...cluster.bucket].map(([name, { length }]) => ({
+        name,
+        at: "",
+        sizeBytes: length,
+        place: "s3://shop/",
+      })),
+      problems: [],
+    }),
+  "POST /v1/restore/stored/ID": ({ cluster, id }: ModelRequest): Reply => {
+    const bytes = cluster.bucket.get(id);
+    return bytes === undefined ? refuse("no-backup", "backup not found", 404) : { status: 200, json: {}, bytes };
+  },
+  "POST /v1/restore/prepare": prepareRestore,
+  "PUT /v1/restore/backup": receiveBackup,
+  "POST /v1/restore": acceptBackup,
+  "GET /v1/restore": ({ cluster }: ModelRequest): Reply => {
+    const missing = [...cluster.nodes].flatMap(([name, { machine }]) => (isK0sUp(machine) ? [] : `Node ${name}`));
+    return reply({ state: missing.length === 0 ? "finished" : "waiting", missing, hints: [] });
+  },
+};
