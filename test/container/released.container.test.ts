@@ -1,10 +1,11 @@
 // budget: 5400 s
+// needs: S3 server
 /**
  * Mixes the last release with this source tree: its cctl with these nodes, and this cctl with its nodes and its store.
  * The release is built from the repository's history. Each test of a group continues from the previous one.
  */
-import { afterAll, beforeAll, describe, expect } from "bun:test";
-import { readFileSync, rmSync } from "node:fs";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { cpSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 import { type ContainerLabOptions, createContainerTestLab } from "../../sandbox/container/lab.ts";
@@ -19,6 +20,7 @@ import { runCctlOrThrow } from "./cluster-file/run.ts";
 import { CLUSTER_FILE, KUBECONFIG_FILE, type SiteMachine, createSite } from "./cluster-file/site.ts";
 import { expectSkippedWorkerCatchesUp } from "./cluster-life/membership.ts";
 import { FIREWALL, type LifeSite, createLifeSite } from "./cluster-life/site.ts";
+import { prepareBackupBlock, startBucket } from "./dead-site/bucket.ts";
 import { eventually } from "./harness/eventually.ts";
 
 const C1: SiteMachine = { name: "c1", number: 11, role: "controller+worker" };
@@ -196,6 +198,40 @@ describeMix(
     },
   },
 );
+
+if (!isEarly)
+  test(
+    "one command restores the backup and the volume repository of a released node, with the released store",
+    async () => {
+      const machines: readonly SiteMachine[] = [{ name: "s1", number: 11, role: "single" }];
+      const bucket = await startBucket();
+      const old = createLifeSite(createSite(await createContainerTestLab({ nodeRoot: releasedRoot })));
+      const site = createLifeSite(createSite(await createContainerTestLab()));
+      try {
+        const backup = await prepareBackupBlock(old.lab.operator, bucket.httpPort, { directories: ["/srv/shop"] });
+        for (const { file } of [old, site])
+          Object.assign(file, { machines, blocks: { ...file.blocks, all: { ...file.blocks.all, backup } } });
+        await old.bootAndClaim(machines);
+        await old.node("s1").shell.must("mkdir -p /srv/shop && echo 42 >/srv/shop/orders");
+        await old.apply();
+        await old
+          .node("s1")
+          .kubectl(["apply", "-f", "-"], "{ apiVersion: v1, kind: Namespace, metadata: { name: shop } }");
+        await runCctlOrThrow(old.lab.operator, ["backup", "run", "s1"]);
+        await old.lab.destroy(old.node("s1"));
+        cpSync(old.lab.operator.directory, site.lab.operator.directory, { recursive: true });
+        await site.bootAndClaim(machines);
+        expect(await site.apply("--restore", "--powered-off", "s1")).toContain(
+          "s1: restored the cluster from corium-s1-",
+        );
+        expect(await site.node("s1").shell.must("cat /srv/shop/orders")).toBe("42");
+        expect(await site.node("s1").kubectl(["get", "namespace", "shop", "-o", "name"])).toContain("shop");
+      } finally {
+        await Promise.all([old.lab.close(), site.lab.close(), bucket.stop()]);
+      }
+    },
+    3 * FIRST_BOOT_TIMEOUT_MS,
+  );
 
 if (isEarly)
   describeMix(

@@ -4,12 +4,9 @@ import { dirname, join } from "node:path";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 import type { ContainerLab } from "../../../sandbox/container/lab.ts";
 import { CONTAINER_LAB_GATEWAY_ADDRESS } from "../../../sandbox/container/network.ts";
-import { startSeaweedFs } from "../../s3/seaweedfs.ts";
-import { issueTestCertificate, presentChain } from "../../support/certificate-chain.ts";
-import { TEST_S3_CREDENTIALS } from "../../support/s3-server.ts";
+import { downloadNewestBackup, prepareBackupBlock, startBucket } from "../dead-site/bucket.ts";
 import { packSqliteImage } from "./shop-application.ts";
 
-const BUCKET = "shop";
 /** The values of docs/getting-started.md, without its HTTPS port and the check for updates. */
 const TRAEFIK_VALUES = {
   deployment: { kind: "DaemonSet" },
@@ -40,7 +37,7 @@ export async function startShopDepot(lab: ContainerLab, ingressNode?: string): P
     ["sqlite", await packSqliteImage()],
     ["traefik", readInput("traefik-image.tar")],
   ]);
-  const store = await startSeaweedFs(presentChain(await issueTestCertificate("store", { hosts: ["localhost"] })));
+  const store = await startBucket();
   const web = Bun.serve({
     hostname: "127.0.0.1",
     port: 0,
@@ -48,10 +45,8 @@ export async function startShopDepot(lab: ContainerLab, ingressNode?: string): P
   });
   const closeLab = lab.close.bind(lab);
   lab.close = async () => void (await Promise.all([closeLab(), store.stop(), web.stop(true)]));
-  await store.request(`/${BUCKET}`, { method: "PUT" });
 
   const origin = `http://${CONTAINER_LAB_GATEWAY_ADDRESS}`;
-  const login = { accessKeyId: TEST_S3_CREDENTIALS.id, secretAccessKey: TEST_S3_CREDENTIALS.secret };
   const values = { ...TRAEFIK_VALUES, nodeSelector: { "kubernetes.io/hostname": ingressNode } };
   return {
     images: [...bundles].map(([name, bytes]) => ({
@@ -69,24 +64,7 @@ export async function startShopDepot(lab: ContainerLab, ingressNode?: string): P
         values,
       },
     ],
-    backup: {
-      enabled: true,
-      recipients: [(await lab.operator.must(["backup", "key"])).trim()],
-      schedule: "yearly",
-      // The default path keeps half of its filesystem free, which here is the host's disk.
-      path: "/var/corium/backups",
-      s3: { endpoint: `${origin}:${store.httpPort}`, bucket: BUCKET, ...login },
-      volumes: {},
-    },
-    async downloadNewestBackup() {
-      const listing = await (await store.request(`/${BUCKET}?list-type=2`)).text();
-      const [newest] = [...listing.matchAll(/<Key>([^<]*\.tar\.age)<\/Key>.*?<LastModified>(.*?)</gs)].toSorted(
-        (one, other) => Date.parse(other[2] ?? "") - Date.parse(one[2] ?? ""),
-      );
-      if (newest === undefined) throw new Error(`the bucket has no backup:\n${listing}`);
-      const path = join(lab.operator.directory, "shop.age");
-      writeFileSync(path, await (await store.request(`/${BUCKET}/${newest[1]}`)).bytes());
-      return path;
-    },
+    backup: await prepareBackupBlock(lab.operator, store.httpPort),
+    downloadNewestBackup: () => downloadNewestBackup(store, join(lab.operator.directory, "shop.age")),
   };
 }

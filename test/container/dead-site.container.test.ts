@@ -1,0 +1,134 @@
+// budget: 5400 s
+// needs: S3 server
+/**
+ * Destroys every machine of a site that runs PostgreSQL on a real k0s, and brings it back with one command. The image
+ * docker.io/library/postgres:15 must be beside the lab's image bundle, as postgres-image.tar. Each group has a cluster of its
+ * own; select one with `bun test -t TITLE`.
+ */
+import { expect } from "bun:test";
+import { mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import type { AddressInfo } from "node:net";
+import { dirname, join } from "node:path";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import type { SeaweedFs } from "../s3/seaweedfs.ts";
+import { startRelay } from "../support/relay.ts";
+import { runCctlOnTerminal, runCctlOrThrow } from "./cluster-file/run.ts";
+import { CLUSTER_APPLY, CLUSTER_FILE, KUBECONFIG_FILE, SITE_CONTROLLERS, SITE_WORKERS } from "./cluster-file/site.ts";
+import { describeRealLife } from "./cluster-life/describe-life.ts";
+import { FIREWALL, type LifeSite } from "./cluster-life/site.ts";
+import { downloadNewestBackup, prepareBackupBlock, startBucket } from "./dead-site/bucket.ts";
+import { expectRowsKept, readCommittedRows, renderPostgresManifest } from "./dead-site/postgres.ts";
+
+const SLOW_LINK_BYTES_PER_SECOND = 10e6 / 8;
+const BUNDLE = "images/postgres.tar";
+const SAFE_PLACE = ["operator-ca.key", "operator-ca.pem", "backups.key"];
+
+let bucket: SeaweedFs;
+
+const getController = (site: LifeSite) => site.node(site.file.machines[0]?.name ?? "");
+const listNames = (site: LifeSite): readonly string[] => site.file.machines.map(({ name }) => name);
+
+async function openSite(site: LifeSite, uploadBytesPerSecond?: number): Promise<void> {
+  const { lab, file } = site;
+  [bucket] = await Promise.all([startBucket(), site.bootAndClaim(file.machines)]);
+  const link = await startRelay(
+    { host: "127.0.0.1", port: 0 },
+    { host: "127.0.0.1", port: bucket.httpPort },
+    uploadBytesPerSecond,
+  );
+  const closeLab = lab.close.bind(lab);
+  lab.close = async () => void (await Promise.all([closeLab(), link.close(), bucket.stop()]));
+  const bundle = join(dirname(lab.k0s.images ?? ""), "postgres-image.tar");
+  mkdirSync(join(lab.operator.directory, "images"));
+  symlinkSync(bundle, join(lab.operator.directory, BUNDLE));
+  const images = [{ name: "postgres", sha256: sha256Of(readFileSync(bundle)) }];
+  const backup = await prepareBackupBlock(lab.operator, (link.address() as AddressInfo).port);
+  const files = listNames(site).map((name) => ({ name: `${name}.yaml`, content: renderPostgresManifest(name) }));
+  file.blocks = {
+    all: { ...file.blocks.all, volumes: {}, images, backup },
+    controllers: { ...file.blocks.controllers, manifests: [{ name: "shop", files }] },
+  };
+  expect(await site.apply()).toContain("image bundle postgres uploaded");
+}
+
+/** Backs the site up under load, and puts blank machines in the place of all. Then `restore` must bring every row back. */
+async function expectSiteRestored(
+  site: LifeSite,
+  restore: () => Promise<unknown>,
+  afterLoss?: () => Promise<void>,
+): Promise<void> {
+  const names = listNames(site);
+  const rows = await Promise.all(
+    names.map(async (name) => [name, await readCommittedRows(getController(site), name)] as const),
+  );
+  await runCctlOrThrow(site.lab.operator, ["backup", "run", "-f", CLUSTER_FILE]);
+  await Promise.all(names.map((name) => site.lab.destroy(site.node(name))));
+  await afterLoss?.();
+  await site.bootAndClaim(site.file.machines);
+  const startedMs = performance.now();
+  await restore();
+  process.stdout.write(`the restore took ${Math.round((performance.now() - startedMs) / 1000)} s\n`);
+  for (const [name, committed] of rows) await expectRowsKept(getController(site), name, committed);
+}
+
+async function restoreWithOneCommand(site: LifeSite): Promise<void> {
+  const replies = [{ prompt: /Restore cluster demo to its state at .* powered off\? \[y\/N\]/, keys: "y\n" }];
+  const { exitCode, output, unused } = await runCctlOnTerminal(
+    site.lab.operator,
+    [...CLUSTER_APPLY, "--restore"],
+    replies,
+  );
+  expect([exitCode, unused, output.match(/plan for cluster/g)?.length]).toEqual([0, [], 1]);
+  for (const name of listNames(site)) expect(output).toContain(`default/db-${name}: will be restored from the copy of`);
+  expect(output).toMatch(/the workload is running[^]*in service, healthy, and match/);
+  const kubeconfig = readFileSync(join(site.lab.operator.directory, KUBECONFIG_FILE), "utf8");
+  const listed = await getController(site).shell.must(
+    `k0s kubectl --kubeconfig /dev/stdin get nodes <<'END'\n${kubeconfig}\nEND`,
+  );
+  expect(listed.match(/ Ready /g)).toHaveLength(site.file.machines.length);
+}
+
+/** These are the steps without `--restore`, for their time. `restore` cannot finish while the other machines are missing. */
+async function restoreStepByStep(site: LifeSite): Promise<void> {
+  const { operator } = site.lab;
+  const file = await downloadNewestBackup(bucket, join(operator.directory, "shop.age"));
+  const { manifest } = JSON.parse(await operator.must(["backup", "check", file, "--output", "json"]));
+  const [origin, others] = [manifest.hostname, listNames(site).filter((name) => name !== manifest.hostname)];
+  for (const name of listNames(site)) await runCctlOrThrow(operator, ["images", "push", name, BUNDLE]);
+  await runCctlOrThrow(operator, ["restore", origin, file, "--dry-run"]);
+  await operator.cctl(["restore", origin, file, "--yes", ...(others.length === 0 ? [] : ["--timeout", "1s"])], 600_000);
+  await site.apply(...(others.length === 0 ? [] : ["--replace", others.join(",")]));
+}
+
+describeRealLife("a single node behind a slow link", (step) => {
+  step("runs PostgreSQL after one command", async (site) => {
+    site.file.machines = [{ name: "s1", number: 11, role: "single" }];
+    await openSite(site, SLOW_LINK_BYTES_PER_SECOND);
+  });
+  step("comes back with one command", (site) => expectSiteRestored(site, () => restoreWithOneCommand(site)));
+  step("comes back step by step", (site) => expectSiteRestored(site, () => restoreStepByStep(site)));
+  step("comes back from a new laptop, with only the files from the safe place", (site) =>
+    expectSiteRestored(
+      site,
+      () => restoreWithOneCommand(site),
+      async () => {
+        const { operator } = site.lab;
+        const store = join(operator.directory, "store");
+        for (const name of readdirSync(store).filter((each) => !SAFE_PLACE.includes(each)))
+          rmSync(join(store, name), { recursive: true });
+        rmSync(join(operator.directory, KUBECONFIG_FILE));
+        await operator.must(["pki", "issue", "--name", "tester"]);
+      },
+    ),
+  );
+});
+
+describeRealLife("three controllers and a worker", (step) => {
+  step("run PostgreSQL on each machine", async (site) => {
+    site.file.machines = [...SITE_CONTROLLERS, ...SITE_WORKERS.slice(0, 1)];
+    site.file.blocks = { all: { firewall: FIREWALL } };
+    await openSite(site);
+  });
+  step("come back with one command", (site) => expectSiteRestored(site, () => restoreWithOneCommand(site)));
+  step("come back step by step", (site) => expectSiteRestored(site, () => restoreStepByStep(site)));
+});
