@@ -53,7 +53,7 @@ export const imageBundlesSchema = boundedListSchema(MAX_IMAGE_BUNDLES, bundle)
     isSet: true,
     normal: absentIfEmpty,
     description:
-      "Container image bundles (tar files, plain or compressed with gzip or zstd) that are placed on the node before k0s starts. If a bundle has neither seed nor url, upload it with `cctl images push`.",
+      "Container image bundles (tar files, plain or compressed with gzip or zstd) that are placed on the node before k0s starts. If a bundle has neither seed nor url, `cctl cluster apply` uploads it from `images/` next to the cluster file, or you upload it with `cctl images push`.",
     rule: `at most ${MAX_IMAGE_BUNDLES} bundles`,
     examples: [[{ name: "k0s", seed: "k0s-images.tar", sha256: SHA256_EXAMPLE }]],
   });
