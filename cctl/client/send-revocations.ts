@@ -6,12 +6,12 @@ import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { REVOKE_CERTIFICATES_ROUTE, type RevokeAnswer, type RevokeCertificatesBody } from "../../api/revocation.ts";
 import { type AppError, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import type { CertificateId } from "../../lib/pki/model.ts";
 import type { ClientContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatNodeNameAndAddress, type PinnedNode, stripNodeNameFromError } from "../store/pins.ts";
 import { readCertificateLedger, updateCertificateLedger } from "../store/revocation-ledger.ts";
 import {
-  type CertificateLedgerEntry,
   listRevokedCertificates,
   revocationsMissedByNode,
   formatCertificateHolders,
@@ -35,7 +35,7 @@ export type RevocationClientFactory = () => Promise<Result<PostClient, AppError>
 /** Sends revoked certificates to a node. Prints nothing and does not update the cctl store. */
 export async function sendRevocations(
   connect: RevocationClientFactory,
-  entries: readonly CertificateLedgerEntry[],
+  entries: readonly CertificateId[],
 ): Promise<Result<RevokeAnswer, AppError>> {
   const client = await connect();
   if (!client.ok) return client;

@@ -19,6 +19,7 @@ import { type Run, createRun } from "../engine/run.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { type JoinRole, createJoinToken } from "./join-tokens.ts";
 import { followFirstBoot } from "./join.ts";
+import { passOnRevocations } from "./pass-on-revocations.ts";
 
 export interface NewNodePlan {
   readonly role: JoinRole;
@@ -42,7 +43,10 @@ interface NodesPhase<Kind extends string, N extends RunNode> extends Phase {
 }
 
 export type ReplacePhase =
-  NodesPhase<"send-recovery-key", JoiningNode> | NodesPhase<"remove", MemberNode> | NodesPhase<"join", JoiningNode>;
+  | NodesPhase<"send-revocations", JoiningNode>
+  | NodesPhase<"send-recovery-key", JoiningNode>
+  | NodesPhase<"remove", MemberNode>
+  | NodesPhase<"join", JoiningNode>;
 
 export async function executeReplacement(
   context: CctlContext,
@@ -63,6 +67,7 @@ export async function executeReplacement(
   const removed = phases.find(({ kind }) => kind === "remove")?.nodes ?? [];
   const prefix = removed.length === 0 ? "" : `${formatLabels(removed)} was removed from the cluster, but `;
   const result = await executePhases(run, phases, {
+    "send-revocations": (_run, { nodes }) => passOnRevocations(run, nodes),
     "send-recovery-key": (_run, { nodes }) => onEach(nodes, sendRecoveryKey),
     remove: (_run, { nodes }) => onEach(nodes, removeMember),
     async join(_run, { nodes }) {

@@ -163,7 +163,8 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
     tokenName,
   };
   const phases: readonly ReplacePhase[] = [
-    // The key goes first, so that the old node stays in the cluster if the new one refuses it.
+    // These go first, so that the old node stays in the cluster if the new one refuses them.
+    { kind: "send-revocations", nodes: [joining], stops: [], steps: [] },
     { kind: "send-recovery-key", nodes: [joining], stops: [], steps: [] },
     {
       kind: "remove",

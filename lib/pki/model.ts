@@ -22,3 +22,6 @@ export interface ClientCertificateIdentity {
   readonly serial: string;
   readonly notAfterMs: number;
 }
+
+/** Identifies a client certificate in a list of revocations. */
+export type CertificateId = Pick<ClientCertificateIdentity, "issuer" | "serial">;

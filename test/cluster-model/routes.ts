@@ -42,6 +42,7 @@ export const ROUTES: Readonly<Record<string, (request: ModelRequest<never>) => R
   "POST /v1/overlay/hub0/key": ({ cluster, machine }) => reply({ publicKey: (machine.hubKey ??= createKey(cluster)) }),
   "GET /v1/ha/password": ({ machine: { secrets } }) =>
     secrets.has("vrrp") ? reply({ password: secrets.get("vrrp") }) : refuse("secret-missing", "no password"),
+  "GET /v1/ca/revoked": () => reply({ revoked: [] }),
   ...KUBECONFIG_ROUTES,
   ...MAINTENANCE_ROUTES,
   "POST /v1/join-token": withEtcd(() => reply({ token: "token", id: "1", role: "worker", server: "", expiresAt: "" })),

@@ -12,6 +12,7 @@ import { unlockVolumesDuring } from "../../actions/volume-restore.ts";
 import type { NodeClient } from "../../client/client.ts";
 import { type JoinRole, createSharedJoinTokens } from "../../cluster/join-tokens.ts";
 import { type DeferredToken, type FirstBootWatch, POLL_INTERVAL_MS, followFirstBoot } from "../../cluster/join.ts";
+import { passOnRevocations } from "../../cluster/pass-on-revocations.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import type { Run } from "../../engine/run.ts";
 import { forgetMediaKey } from "../../media/keys.ts";
@@ -55,7 +56,8 @@ export async function runFirstBoots(
   plan: ClusterPlan,
   { nodes: machines }: MachinePhase<"join">,
 ): Promise<Result<unknown, AppError>> {
-  const sent = await sendDocuments(session, run, plan);
+  const notified = await passOnRevocations(run, machines, ({ action }) => action === "continue");
+  const sent = notified.ok ? await sendDocuments(session, run, plan) : notified;
   if (!sent.ok) return sent;
   const stop = new AbortController();
   const boots: FirstBoots = {
