@@ -3,11 +3,12 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { ok } from "../../lib/core/result.ts";
 import { createRealHost } from "../../lib/host/real.ts";
+import { readRevocationsFromBackup } from "../../state/backup-database.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { overlayPrivateKeyPath, WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";
 import { createLiveStateCopier } from "./carry-over.ts";
 
-test("the installer copies overlay keys and a seed's settings to a place that networkd can read", async () => {
+test("the installer copies revocations, and puts overlay keys and a seed's settings where networkd can read them", async () => {
   const directory = mkdtempSync(`${tmpdir()}/carry-over-`);
   const [live, disk] = [`${directory}/live`, `${directory}/disk`];
   const inLive = (path: string): string => (path.startsWith("/etc/") ? `${live}${path}` : path);
@@ -25,10 +26,12 @@ test("the installer copies overlay keys and a seed's settings to a place that ne
     writeFileSync(inLive(overlayPrivateKeyPath("wg0")), "key\n");
     mkdirSync(`${live}/state`);
     for (const path of seedFiles) writeFileSync(`${live}${path}`, "seed");
+    const state = createInMemoryState();
+    state.claim.revoke("CN=operators", "4b", 1);
     const copier = createLiveStateCopier({
       host: { ...real, exec, files: { ...real.files, stat, list } },
       stateDir: live,
-      snapshotTo: (path) => createInMemoryState().snapshotTo(path),
+      snapshotTo: (path) => state.snapshotTo(path),
       documentText: "",
       operation: "o",
     });
@@ -36,6 +39,7 @@ test("the installer copies overlay keys and a seed's settings to a place that ne
     expect(await copier.copy(disk, step)).toEqual(ok(undefined));
     expect(readFileSync(`${disk}${overlayPrivateKeyPath("wg0")}`, "utf8")).toBe("key\n");
     for (const path of seedFiles) expect(readFileSync(`${disk}${path}`, "utf8")).toBe("seed");
+    expect(readRevocationsFromBackup(readFileSync(`${disk}/corium.db`))).toMatchObject({ value: [{ serial: "4b" }] });
     expect(statSync(`${disk}/etc/systemd/network`).mode & 0o777).toBe(0o755);
   } finally {
     rmSync(directory, { recursive: true, force: true });

@@ -38,6 +38,7 @@ import {
   unfitFailure,
 } from "./fit.ts";
 import type { PlannedRestore, RestoreDependencies } from "./model.ts";
+import { readBackedUpRevocations } from "./revocations.ts";
 import type { UploadedBackup } from "./upload.ts";
 import { readPredecessorNames } from "../../state/volume-restore.ts";
 import { selectRestoreScope } from "../../api/restore-scope.ts";
@@ -46,7 +47,7 @@ import { listMissingUploadedBundles } from "../../provision/images/push.ts";
 /** The first-boot findings that a node of the old cluster causes while it is running. */
 const OLD_CLUSTER_CODES: readonly string[] = ["cluster-exists", "vip-taken", "vrid-taken"];
 
-type InspectionResult = Promise<Result<Omit<PlannedRestore, "backup" | "responding">, AppError>>;
+type InspectionResult = Promise<Result<Omit<PlannedRestore, "backup" | "responding" | "revoked">, AppError>>;
 
 /**
  * `uploaded` is the archive that was decrypted with the operator's key. `documentText` optionally replaces the document
@@ -75,6 +76,8 @@ export async function inspectAndPlanRestore(
   const isMeasurable = baseline !== undefined || !isK0sDataOnDataDisk(inspection.value.document);
   const spaceCheck = isMeasurable ? await checkFreeSpace(ports, backup) : ok(undefined);
   if (!spaceCheck.ok) return spaceCheck;
+  const revoked = await readBackedUpRevocations(uploaded, backup);
+  if (!revoked.ok) return revoked;
   const k0s = { key: uploaded.key, offset: backup.k0s.offset, sizeBytes: backup.k0s.sizeBytes };
   const { document, hostname } = inspection.value;
   const predecessors = baseline === undefined ? undefined : readPredecessorNames(state.meta);
@@ -82,6 +85,7 @@ export async function inspectAndPlanRestore(
     ...inspection.value,
     ...(document.backup?.volumes && { volumeScope: selectRestoreScope(backup.manifest, hostname, predecessors) }),
     backup: { ...backup, k0s },
+    revoked: revoked.value,
     responding: await findReachableStaleControllers(host, inspection.value.restored),
   });
 }

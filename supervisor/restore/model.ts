@@ -7,6 +7,7 @@ import type { Finding } from "../../lib/core/finding.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host, RandomAccessFileIo } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
+import type { CertificateId } from "../../lib/pki/model.ts";
 import type { StagedBackupRange } from "./datastore/staged.ts";
 import type { ResourcesLostByRestore } from "./datastore/removals.ts";
 import type { NodeStateStore } from "../../state/open.ts";
@@ -48,6 +49,8 @@ export interface PlannedRestore {
   readonly nodes: readonly string[];
   /** Present if `document` has `backup.volumes`. */
   readonly volumeScope?: VolumeRestoreScope;
+  /** The operator certificates that the backup lists as revoked. */
+  readonly revoked: readonly CertificateId[];
   readonly findings: readonly Finding[];
   /** The objects that k0s will delete because `document` differs from the backup's. */
   readonly removals: ResourcesLostByRestore;

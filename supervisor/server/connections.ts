@@ -1,9 +1,9 @@
-import type { ClientCertificateIdentity } from "../../lib/pki/model.ts";
+import type { CertificateId } from "../../lib/pki/model.ts";
 
 /** An open connection whose client certificate was issued by the operator CA. */
 export interface AuthenticatedConnection {
   readonly number: number;
-  readonly identity: Pick<ClientCertificateIdentity, "issuer" | "serial">;
+  readonly identity: CertificateId;
   /** Closes the connection immediately, even in the middle of a response. */
   readonly end: () => void;
 }

@@ -24,6 +24,7 @@ import { jsonResponse, problem, type ErrorResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
 import { refuseIfRecoveryKeyMissing } from "../require-recovery-key.ts";
 import type { RouteResult } from "../reply.ts";
+import { refuseIfBackupRevokesCaller, revokeAndDisconnect } from "../revocations.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
@@ -152,6 +153,8 @@ async function handleRestore(context: RouteContext<RestoreRequestBody>): Promise
   if (awaited !== undefined) return handleAwaitedBackup(context, { ports, awaited, uploaded: uploaded.value });
   const planned = await inspectAndPlanRestore(ports, uploaded.value, body.document);
   if (!planned.ok) return toProblemResponse(planned.error);
+  const lockedOut = refuseIfBackupRevokesCaller(context, planned.value.revoked);
+  if (lockedOut !== undefined) return lockedOut;
   const { volumeScope: scope } = planned.value;
   const plan = toRestoreResponse(planned.value);
   const isDataLeftOut = plan.onto === "first-boot" && scope !== undefined && body.volumes === undefined;
@@ -172,6 +175,7 @@ async function handleRestore(context: RouteContext<RestoreRequestBody>): Promise
   if (refusal !== undefined) return refusal;
   const accepted = await uploaded.value.accept();
   if (!accepted.ok) return toProblemResponse(accepted.error);
+  revokeAndDisconnect(services, planned.value.revoked);
   note(`the backup of ${description.backup.hostname} from ${description.backup.at}`);
   const restoring: RestoreAnswer = { status: "restoring", ...description };
   if (description.onto === "first-boot") {
@@ -194,13 +198,14 @@ async function handleRestore(context: RouteContext<RestoreRequestBody>): Promise
 
 /** Gives a waiting first boot its backup. It keeps the document, the disks and the volumes that were confirmed before. */
 async function handleAwaitedBackup(
-  { services, body, isDryRun, note }: RouteContext<RestoreRequestBody>,
+  context: RouteContext<RestoreRequestBody>,
   {
     ports,
     awaited,
     uploaded,
   }: { readonly ports: RestoreService; readonly awaited: AwaitedBackup; readonly uploaded: UploadedBackup },
 ): Promise<RouteResult<"restore">> {
+  const { services, body, isDryRun, note } = context;
   const text = services.state.documents.latest()?.text;
   const isWaiting = (await services.bootstrap.settled()) === "waiting" && (await isAwaitedBackupMissing(ports));
   if (text === undefined || !isWaiting || body.sha256 !== awaited.sha256 || body.document !== undefined) {
@@ -209,11 +214,14 @@ async function handleAwaitedBackup(
   }
   const planned = await inspectAndPlanRestore(ports, uploaded, text);
   if (!planned.ok) return toProblemResponse(planned.error);
+  const lockedOut = refuseIfBackupRevokesCaller(context, planned.value.revoked);
+  if (lockedOut !== undefined) return lockedOut;
   const description = toRestoreResponse(planned.value);
   if (isDryRun) return jsonResponse(200, { status: "planned", ...description } satisfies RestoreAnswer);
   const alone = refuseIfStaleControllersReachable(planned.value.responding);
   const accepted = alone.ok ? await uploaded.accept() : alone;
   if (!accepted.ok) return toProblemResponse(accepted.error);
+  revokeAndDisconnect(services, planned.value.revoked);
   const staged = await stageRestoreForFirstBoot(ports, planned.value);
   if (!staged.ok) return problem(503, formatError(staged.error), { reason: "not-written" });
   note(`the backup of ${description.backup.hostname} from ${description.backup.at}`);

@@ -9,6 +9,7 @@ import { removeGrantsOfRevokedOperators } from "../../node/kubeconfig-grants.ts"
 import { requireController } from "../controller.ts";
 import { jsonResponse, problem } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
+import { isCallerAmong, revokeAndDisconnect } from "../revocations.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
@@ -76,36 +77,26 @@ async function handleRevoke({
   note,
   isStillAllowed,
 }: RouteContext<RevokeRequest>): Promise<RouteResult<"revokeCertificates">> {
-  const { state, host, connections } = services;
   if (!isStillAllowed())
     return problem(401, "the client certificate has been revoked or is no longer trusted", { reason: "revoked" });
-  const authority = parseOperatorCa(state.claim.get()?.operatorCA ?? "");
+  const authority = parseOperatorCa(services.state.claim.get()?.operatorCA ?? "");
   if (!authority.ok) return problem(409, "this node has no operator CA; claim it first", { reason: "unclaimed" });
   const toRevoke = body.certificates.map(({ serial, issuer = authority.value.subject }) => ({
     issuer,
     serial: normalizeCertificateSerial(serial) ?? serial,
   }));
-  const affectedConnections = connections
-    .certified()
-    .filter(({ identity }) =>
-      toRevoke.some(({ issuer, serial }) => issuer === identity.issuer && serial === identity.serial),
-    );
-  if (affectedConnections.some(({ number }) => number === requestContext.connection)) {
+  if (isCallerAmong({ services, requestContext }, toRevoke)) {
     const error =
       "cannot revoke the certificate used for this request, so nothing was revoked; use another admin certificate";
     return problem(409, error, { reason: "own-certificate" });
   }
-  const atMs = host.clock.nowMs();
-  const added = state.transaction(() =>
-    toRevoke.filter(({ issuer, serial }) => state.claim.revoke(issuer, serial, atMs)),
-  );
-  for (const connection of affectedConnections) connection.end();
+  const { added, ended } = revokeAndDisconnect(services, toRevoke);
   const serials = added.slice(0, MAX_AUDITED_SERIALS).map(({ serial }) => serial);
   const more = added.length > MAX_AUDITED_SERIALS ? ` and ${added.length - MAX_AUDITED_SERIALS} more` : "";
   note(added.length === 0 ? "already revoked" : `revoked ${serials.join(", ")}${more}`);
   const kept = services.install === undefined;
   const kubeconfigs = await revokeKubeconfigs(services);
-  const response: RevokeAnswer = { added: added.length, ended: affectedConnections.length, kept };
+  const response: RevokeAnswer = { added: added.length, ended, kept };
   return jsonResponse(200, { ...response, ...(kubeconfigs && { kubeconfigs }) });
 }
 
