@@ -2,6 +2,7 @@ import { LineCounter } from "yaml";
 import { parseYamlStream } from "./compose.ts";
 import { loadNodeZlib } from "../lib/core/builtin.ts";
 import { Secret } from "../lib/core/secret.ts";
+import type { CertificateId } from "../lib/pki/model.ts";
 import { parseIp } from "./ip.ts";
 import { DEFAULT_KUBELET_DIRECTORY } from "./kubelet-directory.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
@@ -20,6 +21,8 @@ export interface JoinToken {
   readonly certificateAuthority?: string;
   /** The cluster's kubelet directory. A token names it only if it is not the default. */
   readonly kubeletDirectory: string;
+  /** The operator certificates that were revoked on the controller when it created the token. */
+  readonly revoked: readonly CertificateId[];
 }
 
 /** The name of the kubeconfig extension in which a controller passes cluster settings to a joining node. */
@@ -69,16 +72,25 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
     return { why: "the token's kubeconfig has no valid bootstrap token" };
   const bearer = new Secret("join token", bearerText);
   const pem = typeof authority === "string" ? Buffer.from(authority, "base64").toString("utf8") : undefined;
-  const kubeletDirectory = findKubeletDirectory(kubeconfig);
-  return { id, role, bearer, server, kubeletDirectory, ...(pem === undefined ? {} : { certificateAuthority: pem }) };
+  const settings = readClusterSettings(kubeconfig);
+  return { id, role, bearer, server, ...settings, ...(pem === undefined ? {} : { certificateAuthority: pem }) };
 }
 
-function findKubeletDirectory(kubeconfig: unknown): string {
-  const extensions = getValueAtPath(kubeconfig, ["extensions"]);
-  const list: readonly unknown[] = Array.isArray(extensions) ? extensions : [];
-  const own = list.find((item) => getValueAtPath(item, ["name"]) === JOIN_TOKEN_EXTENSION);
+function readClusterSettings(kubeconfig: unknown): Pick<JoinToken, "kubeletDirectory" | "revoked"> {
+  const own = listAt(kubeconfig, ["extensions"]).find(
+    (item) => getValueAtPath(item, ["name"]) === JOIN_TOKEN_EXTENSION,
+  );
   const directory = getValueAtPath(own, ["extension", "kubeletDirectory"]);
-  return typeof directory === "string" ? directory : DEFAULT_KUBELET_DIRECTORY;
+  const revoked = listAt(own, ["extension", "revoked"]).flatMap((item) => {
+    const [issuer, serial] = [getValueAtPath(item, ["issuer"]), getValueAtPath(item, ["serial"])];
+    return typeof issuer === "string" && typeof serial === "string" ? { issuer, serial } : [];
+  });
+  return { kubeletDirectory: typeof directory === "string" ? directory : DEFAULT_KUBELET_DIRECTORY, revoked };
+}
+
+function listAt(value: unknown, path: readonly string[]): readonly unknown[] {
+  const found = getValueAtPath(value, path);
+  return Array.isArray(found) ? found : [];
 }
 
 /** The reason to report when a join token has no usable CA certificate. */
@@ -90,8 +102,7 @@ const isJoinUrl = (text: string): boolean => /^https:\/\/[^\s/]+/.test(text) && 
 /** Returns the user of the current context, whose name determines the token's role. */
 function currentUser(kubeconfig: unknown): string | undefined {
   const current = getValueAtPath(kubeconfig, ["current-context"]);
-  const contexts = getValueAtPath(kubeconfig, ["contexts"]);
-  const list: readonly unknown[] = Array.isArray(contexts) ? contexts : [];
+  const list = listAt(kubeconfig, ["contexts"]);
   const context = list.find((item) => getValueAtPath(item, ["name"]) === current) ?? list[0];
   const user = getValueAtPath(context, ["context", "user"]) ?? getValueAtPath(kubeconfig, ["users", 0, "name"]);
   return typeof user === "string" ? user : undefined;

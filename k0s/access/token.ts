@@ -6,6 +6,7 @@ import { JOIN_TOKEN_EXTENSION } from "../../config/token.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
+import type { CertificateId } from "../../lib/pki/model.ts";
 import { replaceKubeconfigServer } from "./server.ts";
 
 const INVALID_TOKEN = "k0s token create did not print a valid token";
@@ -29,16 +30,30 @@ export function replaceJoinTokenServer(token: Secret, choose: (original: URL) =>
   return ok(packToken(token.field, replaced.value.kubeconfig.reveal()));
 }
 
-/** Records the cluster's kubelet directory in a token, because Kubernetes has no object that names it. k0s ignores it. */
-export function addKubeletDirectoryToToken(
+/** A token must fit into a secret file of 64 KiB, and each revocation adds about 30 bytes. */
+const MAX_REVOCATIONS_IN_TOKEN = 1_000;
+
+/**
+ * Records in a token what a joining node must know and Kubernetes has no object for. k0s ignores it. `revoked` is
+ * ordered oldest first.
+ */
+export function addClusterSettingsToToken(
   token: Secret,
-  kubeletDirectory: KubeletDirectory,
+  {
+    kubeletDirectory,
+    revoked,
+  }: { readonly kubeletDirectory: KubeletDirectory; readonly revoked: readonly CertificateId[] },
 ): Result<Secret, AppError> {
-  if (kubeletDirectory === DEFAULT_KUBELET_DIRECTORY) return ok(token);
+  const newest = revoked.slice(-MAX_REVOCATIONS_IN_TOKEN).map(({ issuer, serial }) => ({ issuer, serial }));
+  const extension = {
+    ...(kubeletDirectory !== DEFAULT_KUBELET_DIRECTORY && { kubeletDirectory }),
+    ...(newest.length > 0 && { revoked: newest }),
+  };
+  if (Object.keys(extension).length === 0) return ok(token);
   const kubeconfig = unpackToken(token);
   if (!kubeconfig.ok) return kubeconfig;
   const document = parseDocument(kubeconfig.value.reveal());
   if (document.errors.length > 0 || !isMap(document.contents)) return fail("token", INVALID_TOKEN);
-  document.set("extensions", [{ name: JOIN_TOKEN_EXTENSION, extension: { kubeletDirectory } }]);
+  document.set("extensions", [{ name: JOIN_TOKEN_EXTENSION, extension }]);
   return ok(packToken(token.field, document.toString({ lineWidth: 0 })));
 }

@@ -17,6 +17,8 @@ import { ok } from "../../lib/core/result.ts";
 import { checkAtRightTime } from "./certificate-dates.ts";
 import { resolveSecrets, waitForClock } from "./read-inputs.ts";
 import { staleConfigCleanupExecutor } from "./earlier/remove.ts";
+import { parseJoinToken } from "../../config/token.ts";
+import type { CertificateId } from "../../lib/pki/model.ts";
 import { checkClusterAcceptsNode } from "./join/query.ts";
 import { checkNoClusterExists } from "./existing-cluster.ts";
 import type { RemoteWait } from "./remote-wait.ts";
@@ -41,6 +43,8 @@ export interface NodeStepDependencies {
   readonly checkSecret: (path: string, secret: Secret) => Result<string | undefined, AppError>;
   /** Records a secret that a source returned and that passed validation. */
   readonly noteSecret: (path: string, secret: Secret) => void;
+  /** Revokes operator certificates on this node. */
+  readonly revoke: (certificates: readonly CertificateId[]) => void;
   /** The map of secrets that all steps read. The secrets step fills it. */
   readonly secrets: Map<string, Secret>;
   /** Tracks a handover of the CNI to GitOps that the cluster made before this controller joined. */
@@ -108,6 +112,8 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
           ports.waitForRemote,
         );
         if (!joinCheck.ok) return joinCheck;
+        // Revocation is permanent, so a token that the cluster refuses must leave nothing behind.
+        ports.revoke(parseJoinToken(token.reveal())?.revoked ?? []);
         if (joinCheck.value !== undefined) ports.warn(joinCheck.value);
         isClusterChecked = true;
         return ok(undefined);

@@ -44,6 +44,7 @@ import { installFromLive } from "./install.ts";
 import { renewOsFromLiveMedia } from "./renew.ts";
 import { parseCmdline } from "../../config/cmdline.ts";
 import { readNodeWideWipeConsentTimeMs, consumeWipeOwnConsent } from "../node/wipe-own-consent.ts";
+import { recordRevocations } from "../../state/revocations.ts";
 import { createEncryptedVolumeService, warnAboutMissingRecoveryKeys } from "../node/volumes.ts";
 import {
   startOrResumeBootstrapOperation,
@@ -255,6 +256,7 @@ function createNodePorts(
       if (path === JOIN_TOKEN_FROM_FIELD && source !== undefined)
         recordJoinTokenSource(state.meta, host.random, source, secret);
     },
+    revoke: (certificates) => void recordRevocations(state, certificates, host.clock.nowMs()),
     secrets,
     handover: createJoinCniHandoverDependencies(host, state),
     baseline: {

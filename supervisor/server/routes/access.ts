@@ -19,7 +19,7 @@ import {
   parseApiServerUrl,
   replaceKubeconfigServer,
 } from "../../../k0s/access/server.ts";
-import { addKubeletDirectoryToToken, replaceJoinTokenServer } from "../../../k0s/access/token.ts";
+import { addClusterSettingsToToken, replaceJoinTokenServer } from "../../../k0s/access/token.ts";
 import { overlayNodeAddress, getVirtualIp } from "../../../k0s/addresses.ts";
 import type { JoinTokenAnswer, KubeconfigAnswer } from "../../../api/wire.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
@@ -168,7 +168,8 @@ async function handleCreateJoinToken({
   const { host } = services;
   const atMs = host.clock.nowMs();
   const plain = await createK0sJoinToken(host, { role: body.role, lifetimeMs });
-  const created = plain.ok ? addKubeletDirectoryToToken(plain.value, kubeletDirectoryOf(document)) : plain;
+  const settings = { kubeletDirectory: kubeletDirectoryOf(document), revoked: services.state.claim.revoked() };
+  const created = plain.ok ? addClusterSettingsToToken(plain.value, settings) : plain;
   // With HA, k0s puts this controller's address in the token, but the controller may be gone when the token is used.
   const rewritten =
     created.ok && document.ha.enabled
