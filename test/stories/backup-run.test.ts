@@ -52,3 +52,15 @@ test("fails if all backups are paused", async () => {
   const { status, out } = await site.cctl("backup run -f cluster.yaml -o json");
   expect([status, JSON.parse(out)]).toMatchObject([1, { status: "failed", error: { code: "not-scheduled" } }]);
 });
+
+test("backs up the other machines of a file if one is unreachable, and fails in the end", async () => {
+  await scheduleBackups(true);
+  await site.powerOff("w1");
+  const { status, out, err } = await site.cctl("backup run -f cluster.yaml");
+  await site.powerOn("w1");
+  expect([status, out, err]).toEqual([
+    3,
+    expect.stringMatching(/^c1:\n[^]*was stored[^]*w1:\nfailed\n$/),
+    expect.stringContaining("failed to back up w1"),
+  ]);
+});
