@@ -281,7 +281,7 @@ describe("--replace", () => {
     await site.powerOff("c1");
     await site.boot("c1", 11);
     site.write(["c1"], "", { c1: { mac: "52:54:00:00:00:11" } });
-    expect(await refuse("--replace c1")).toContain("the last one needs a restore");
+    expect(await refuse("--replace c1")).toContain("add --restore to restore the cluster from its backup");
   });
 });
 

@@ -54,7 +54,7 @@ export function chooseBackups<T extends StoredBackup>(
       details: listed.map(({ file }) => `${file.name} in ${file.stored.place}`),
       hint:
         listed.length === 0
-          ? "check the backup block of the cluster file, or pass a backup file with --backup FILE"
+          ? "check that the cluster file has backup.enabled: true and the old destination, or pass --backup FILE"
           : "choose one with --backup NAME",
     });
   if (own === undefined) {
