@@ -9,6 +9,8 @@ export interface CommittedRows {
   readonly digest: string;
 }
 
+const MIN_ROWS = 100;
+
 /** A row's body is random, so a database that starts empty cannot reproduce lost rows. */
 const SERVER = `trap 'pg_ctl stop -m fast; exit' TERM
 [ -e "$PGDATA/PG_VERSION" ] || initdb --data-checksums --no-sync
@@ -47,6 +49,7 @@ export function renderPostgresManifest(node: string): string {
     .join("");
 }
 
+/** Waits until the query returns a row. */
 async function query(controller: ContainerNode, node: string, sql: string): Promise<string> {
   const argv = ["exec", `deployment/db-${node}`, "--", "psql", "-Atc", sql];
   return (
@@ -58,8 +61,7 @@ const selectDigest = (last: number): string =>
   `SELECT count(*), md5(string_agg(body, '' ORDER BY id)) FROM orders WHERE id <= ${last}`;
 
 export async function readCommittedRows(controller: ContainerNode, node: string): Promise<CommittedRows> {
-  const last = Number(await query(controller, node, "SELECT max(id) FROM orders"));
-  expect(last).toBeGreaterThan(0);
+  const last = Number(await query(controller, node, `SELECT max(id) FROM orders HAVING max(id) >= ${MIN_ROWS}`));
   return { last, digest: await query(controller, node, selectDigest(last)) };
 }
 
