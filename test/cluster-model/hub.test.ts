@@ -2,6 +2,7 @@ import { beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { parse } from "yaml";
 import { addMachine, powerOff } from "./cluster.ts";
 import { type HubModel, type Shop, createHubModel } from "./hub.ts";
+import { backUpCluster } from "./lost-site.ts";
 import type { ProcessResult } from "./process.ts";
 
 setDefaultTimeout(120_000);
@@ -156,4 +157,21 @@ test("a successor takes over the tunnel address with a new key, and a removed ma
   const { output } = await succeed(shop.apply("--remove m2"));
   expect(output.match(/AllowedIPs.*/g)?.join()).toBe("AllowedIPs = 10.200.1.10/32");
   expect(listNamedPins()).toEqual(["m1 10.200.1.10"]);
+});
+
+test("a lost site is restored on its LAN, and keeps its tunnel addresses", async () => {
+  const shop = await openShop();
+  const controllers = [{ name: "m1", isSelf: true }];
+  const name = await backUpCluster({ ...shop, operator: hub.operator }, {}, { controllers });
+  hub.operator.put("shop.age", shop.cluster.bucket.get(name) ?? "");
+  const successors = ["m1", "m2"].map((each) => addMachine(shop.cluster, each));
+  shop.file.machines = shop.file.machines.map((entry, at) => ({ ...entry, address: successors[at]?.host }));
+  hub.visit(shop);
+  const restore = () => shop.apply("--restore --backup shop.age --powered-off m1");
+  expect((await restore()).output).toContain("the old cluster is still running: m1");
+  for (const machine of shop.machines) powerOff(shop.cluster, machine);
+  hub.addPeers(await succeed(restore()));
+  expect([...hub.peers.values()]).toEqual(successors.map(({ hubKey }) => hubKey ?? ""));
+  hub.visit(undefined);
+  expect((await succeed(shop.apply())).output).toContain("no change");
 });

@@ -9,8 +9,8 @@ import { type Site, enrollMachines } from "./process.ts";
 
 /** Puts a backup into the bucket, by default one of the cluster as it is now. Returns its name. */
 export async function backUpCluster(
-  { cluster, operator }: Site,
-  file: ClusterFile,
+  { cluster, operator }: Pick<Site, "cluster" | "operator">,
+  file: Pick<ClusterFile, "backupRecipient">,
   changes: Partial<BackupMetadata> = {},
 ): Promise<string> {
   file.backupRecipient ??= (await runCctl(operator, ["backup", "key"])).out.trim();

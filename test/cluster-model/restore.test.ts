@@ -128,6 +128,17 @@ describe("a restore is refused", () => {
     await expectRefusal(site, RESTORE, "the old cluster is still running: m2");
   });
 
+  test("while a machine of the store's record responds without a status", async () => {
+    const site = await createRunningCluster({ controllers: 2 });
+    await backUpCluster(site, site.file, { controllers: [] });
+    const [kept, old] = [site.machine("m1"), site.machine("m2")];
+    await replaceMachines(site, site.file.entries.slice(1), site.file.entries[1]);
+    site.cluster.etcd.delete(kept);
+    Object.assign(kept, { isInService: false, stored: undefined });
+    const { output, events } = await site.apply(RESTORE, ({ machine }) => (machine === old ? "error" : undefined));
+    expect([output, events]).toEqual([expect.stringContaining("the old cluster is still running: m2"), []]);
+  });
+
   test("with --yes, unless each unreachable controller is named as powered off", async () => {
     const site = await loseSite({ controllers: 2 });
     await expectRefusal(site, "--restore --powered-off m1", /not confirmed as powered off: m2[^]*--powered-off m2/);

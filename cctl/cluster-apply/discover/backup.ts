@@ -76,7 +76,10 @@ async function listCandidates(session: ApplySession, search: Search): Promise<Kn
   if (named !== undefined && file.value !== null) {
     if (file.value.kind !== "file") return fail("usage", `invalid --backup: ${named} is not a regular file`);
     const read = () => context.files.readChunks(named);
-    return ok({ candidates: [{ name: basename(named), place: named, read, isLocalFile: true }], warnings: [] });
+    return ok({
+      candidates: [{ name: basename(named), place: "this computer", read, isLocalFile: true }],
+      warnings: [],
+    });
   }
   const listed = await listStoredBackups(context, search.founder, search.readSecret);
   if (!listed.ok) return listed;

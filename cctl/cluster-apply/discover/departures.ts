@@ -28,7 +28,7 @@ import { inspectWhenIdle } from "./inspect.ts";
 /** Kubernetes reports a Node as Ready for up to about a minute after its kubelet has stopped. */
 const MIN_DEATH_WAIT_MS = 90_000;
 /** With these errors the machine is off, has been reset or replaced, or waits for the key of its system disk. */
-const SILENT_CODES: readonly AppError["code"][] = ["unreachable", "wrong-peer", "locked"];
+export const SILENT_CODES: readonly AppError["code"][] = ["unreachable", "wrong-peer", "locked"];
 
 /** Lists the members that the file no longer has, or in whose place it has another machine. */
 export async function findDepartures(

@@ -5,7 +5,7 @@ import { type ClusterMachine, getMachineEndpoint } from "../../../config/cluster
 import type { NodeApiEndpoint } from "../../../lib/core/node-address.ts";
 import type { PinnedNode } from "../../store/pins.ts";
 import { type Responder, listCandidateAddresses, probeAddresses } from "./locate.ts";
-import { isNamedIn } from "../model.ts";
+import { mayBeReplaced } from "../model.ts";
 import type { ApplySession } from "../session.ts";
 
 /** Returns the responders of the first route that has any, and the addresses at which the machine is worth waiting for. */
@@ -42,7 +42,7 @@ function listRoutesToMachine(
   const pin = initialPins.get(machine.name);
   const pinned = pin && isInHubNetwork(network, pin.address) ? getMachineEndpoint(pin) : undefined;
   const tunnel = [pinned ?? { host, port: API_PORT }];
-  return request.changesTunnels || isNamedIn(request.replace, machine) ? [lan, tunnel] : [tunnel, lan];
+  return request.changesTunnels || mayBeReplaced(request, machine) ? [lan, tunnel] : [tunnel, lan];
 }
 
 /** Returns what to add to the error about machines that do not respond. */

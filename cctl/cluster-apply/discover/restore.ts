@@ -2,7 +2,7 @@
 import type { PrepareRestoreBody } from "../../../api/restore.ts";
 import type { NodeAnswer } from "../../../api/wire.ts";
 import { getMachineEndpoint } from "../../../config/cluster/model.ts";
-import { hasErrorCode } from "../../../lib/core/app-error.ts";
+import { type AppError, hasErrorCode } from "../../../lib/core/app-error.ts";
 import { err, ok } from "../../../lib/core/result.ts";
 import { explainTooOld } from "../../client/too-old.ts";
 import type { Known } from "../../engine/model.ts";
@@ -11,6 +11,7 @@ import { IDENTITY_TIMEOUT_MS, queryNodeStatuses } from "../../nodes/query-nodes.
 import { type PinnedNode, nodeHasName, stripNodeNameFromError } from "../../store/pins.ts";
 import type { CheckedBackup, InspectedMachine, OldController, PlannedRestore, RenderedMachine } from "../model.ts";
 import type { ApplySession } from "../session.ts";
+import { SILENT_CODES } from "./departures.ts";
 
 export const toPrepareRestoreBody = (
   { text }: RenderedMachine,
@@ -70,7 +71,7 @@ function isHardwareBlank(
 
 /** The founder probes only the addresses in the backup. The store also knows controllers that moved or joined since. */
 async function findRunningControllers(
-  { context, record }: ApplySession,
+  { context, record, cluster }: ApplySession,
   machines: readonly InspectedMachine[],
   { manifest }: CheckedBackup,
 ): Promise<Known<readonly OldController[]>> {
@@ -92,10 +93,18 @@ async function findRunningControllers(
     bootstrapped &&
     role !== "worker" &&
     (clusterID === undefined ? isRecorded(pin) : clusterID === manifest.cluster.id);
+  const workers = cluster.machines.filter(({ role }) => role === "worker");
+  // A machine of this cluster that responds without a status may be a controller.
+  const mayBeOldController = (pin: PinnedNode, { code }: AppError): boolean =>
+    !SILENT_CODES.includes(code) && isRecorded(pin) && !workers.some(({ name }) => nodeHasName(pin, name));
   return ok(
-    results.value.flatMap(({ pinned, status }) =>
-      pinned && status.ok && isOldController(pinned, status.value.node)
-        ? { name: status.value.node.hostname, address: getMachineEndpoint(pinned)?.host, isRunning: true }
+    results.value.flatMap(({ name, pinned, status }) =>
+      pinned && (status.ok ? isOldController(pinned, status.value.node) : mayBeOldController(pinned, status.error))
+        ? {
+            name: status.ok ? status.value.node.hostname : name,
+            address: getMachineEndpoint(pinned)?.host,
+            isRunning: true,
+          }
         : [],
     ),
   );

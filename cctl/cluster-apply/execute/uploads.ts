@@ -47,8 +47,7 @@ export function createFirstBootUploader(run: Run, one: PlannedMachine, backup: C
     run.report(one.label, `uploading ${backup.name}`);
     const sent = await uploadBackup(client, backup.name, backup.read(client));
     if (!sent.ok) return sent;
-    if (sent.value !== backup.sha256)
-      return fail("backup-changed", `${backup.name} has changed in ${backup.place} since it was verified`);
+    if (sent.value !== backup.sha256) return fail("backup-changed", `${backup.name} has changed since it was verified`);
     const started = await client.post("/v1/restore", { sha256: sent.value });
     // The status may be older than an upload that has already arrived, or the machine may have rebooted meanwhile.
     return started.ok || !hasErrorCode(started.error, "busy", "upload") ? started : ok(undefined);

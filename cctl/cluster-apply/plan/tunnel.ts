@@ -8,7 +8,14 @@ import type { Finding } from "../../../lib/core/finding.ts";
 import { isUnknownBodyField } from "../../client/too-old.ts";
 import type { ClusterRecord } from "../../store/cluster-record.ts";
 import type { PinnedNode } from "../../store/pins.ts";
-import { type ApplyRequest, type InspectedMachine, type PlannedMachine, isNamedIn, planProblem } from "../model.ts";
+import {
+  type ApplyRequest,
+  type InspectedMachine,
+  type PlannedMachine,
+  isNamedIn,
+  mayBeReplaced,
+  planProblem,
+} from "../model.ts";
 
 type Machine = InspectedMachine & Pick<PlannedMachine, "document">;
 
@@ -46,7 +53,7 @@ export function findStrangerOnLan(
   const { fingerprint, wasInService, isDocumentSent } = record.machines[machine.name] ?? {};
   // A machine that was restored from the site's backup has a new fingerprint.
   const hasOwnTunnel = isInHubNetwork(network, findDocumentHubAddress(current?.document) ?? "");
-  const isSuccessor = isNamedIn(request.replace, machine) && !status.bootstrapped;
+  const isSuccessor = mayBeReplaced(request, machine) && !status.bootstrapped;
   if (network === undefined || hasOwnTunnel || isSuccessor) return undefined;
   const expected = pins.find((each) =>
     fingerprint === undefined
@@ -58,6 +65,7 @@ export function findStrangerOnLan(
     "other-machine",
     `the machine at ${pin.address} is not the ${machine.name} of site ${network}, which you know at ${expected.address}`,
     "if this is another site, use a file with its own hub.network",
+    "if the whole site is lost, add --restore",
     `to create this site again, run \`cctl forget ${expected.address}\` first`,
     `if you erased or replaced only ${machine.name}: ${request.command} --replace ${machine.name}`,
   );
