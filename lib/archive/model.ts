@@ -56,6 +56,8 @@ export const backupManifestSchema = z.object({
   withoutQuorum: z.boolean().exactOptional(),
   /** The names of the cluster's Nodes. Absent if the Kubernetes API did not respond. */
   nodes: z.array(z.string()).exactOptional(),
+  /** The Nodes' addresses, which a rehearsal blocks. Also absent in the backups of older releases. */
+  nodeAddresses: z.array(z.string()).exactOptional(),
   /**
    * The names of the installed add-ons, which a restore compares with its document. Absent if the Kubernetes API did
    * not respond.

@@ -5,7 +5,7 @@
 import type { BackupManifest } from "../../lib/archive/model.ts";
 import { readChartStates } from "../../k0s/charts/query.ts";
 import { readClusterNodes } from "../../k0s/nodes/drain.ts";
-import { findMissingWorkloads, missingWorkloadKey } from "../../k0s/workload/missing.ts";
+import { type ClusterWorkloadState, findMissingWorkloads, missingWorkloadKey } from "../../k0s/workload/missing.ts";
 import { readClusterWorkloads } from "../../k0s/workload/snapshot.ts";
 import type { Host } from "../../lib/core/ports.ts";
 
@@ -16,23 +16,24 @@ const MAX_NOT_RUNNING = 1_000;
 
 export async function readClusterStateForBackup(
   host: Host,
-): Promise<Pick<BackupManifest, "nodes" | "addons" | "notRunning">> {
+): Promise<Pick<BackupManifest, "nodes" | "nodeAddresses" | "addons" | "notRunning">> {
   const nodes = await readClusterNodes(host);
   const charts = await readChartStates(host);
-  const notRunning = await listNotRunning(host);
+  const sinceMs = host.clock.nowMs() - LEASE_STALE_AFTER_MS;
+  const workloads = await readClusterWorkloads(host);
   return {
     ...(nodes.ok && { nodes: nodes.value.map(({ name }) => name) }),
     ...(charts.ok && { addons: [...charts.value.keys()] }),
-    ...(notRunning && { notRunning }),
+    ...(workloads.ok && {
+      nodeAddresses: workloads.value.nodes.flatMap(({ address }) => address ?? []),
+      notRunning: listNotRunning(workloads.value, sinceMs),
+    }),
   };
 }
 
-async function listNotRunning(host: Host): Promise<string[] | undefined> {
-  const sinceMs = host.clock.nowMs() - LEASE_STALE_AFTER_MS;
-  const snapshot = await readClusterWorkloads(host);
-  if (!snapshot.ok) return undefined;
+function listNotRunning(workloads: ClusterWorkloadState, sinceMs: number): string[] {
   const find = (ignored: readonly string[]): readonly string[] =>
-    findMissingWorkloads(snapshot.value, { sinceMs, untilMs: Infinity, ignored }).map(missingWorkloadKey);
+    findMissingWorkloads(workloads, { sinceMs, untilMs: Infinity, ignored }).map(missingWorkloadKey);
   // If a DaemonSet is missing only its pod on a dead Node, a restore still waits for its pods on the other Nodes.
   const nodes = find([]).filter((id) => id.startsWith("Node "));
   return [...new Set([...nodes, ...find(nodes)])].slice(0, MAX_NOT_RUNNING);
