@@ -44,7 +44,7 @@ const declareGroup = (name: string, ranges: readonly string[]): readonly string[
     ]);
   });
 
-const acceptVirtualInterfaces = (side: "iif" | "oif"): readonly string[] => [
+export const acceptVirtualInterfaces = (side: "iif" | "oif"): readonly string[] => [
   "# A physical interface has no kind, and so does not match this rule.",
   `${side}name != "${CONTAINER_NIC_NAME}" ${side}group != ${UPLINK_BRIDGE_GROUP} meta ${side}kind != { "bond", "vlan", "dsa", "ipoib" } accept`,
 ];

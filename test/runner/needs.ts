@@ -18,6 +18,10 @@ export const pathWithKubernetesTools = `${kubernetes}:${kubeRouter}:${process.en
 /** The directory where `./dev test` installs the oldest Node.js that cctl supports, with its npm. */
 export const nodeJsBinDirectory = join(repository, "out/node/bin");
 
+/** A host with cgroup v1 may have the unified hierarchy beside it. */
+export const findCgroup2Mount = (): string | undefined =>
+  ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"].find((path) => existsSync(`${path}/cgroup.procs`));
+
 /** The S3 server that `./dev test` installs if it can. */
 export const seaweedFsProgram = join(repository, "out/s3/bin/weed");
 
@@ -40,6 +44,7 @@ const customChecks: Readonly<Record<string, () => boolean>> = {
   },
   "Node 20": () => existsSync(join(nodeJsBinDirectory, "node")),
   "S3 server": () => existsSync(seaweedFsProgram),
+  "cgroup v2": () => findCgroup2Mount() !== undefined,
   "/dev/fuse": () => existsSync("/dev/fuse"),
   /** For container tests. The runner sets this variable to the k0s that it has chosen. */
   "a real k0s to run pods": () => ![undefined, "", "sim"].includes(process.env["CORIUM_K0S"]),
