@@ -22,7 +22,7 @@ import type { EtcdAnswer } from "./etcd.ts";
 import type { FilesystemSpace } from "./space.ts";
 import type { BootloaderAnswer, UpgradeAnswer } from "./upgrade.ts";
 import type { UsageAnswer } from "./usage.ts";
-import type { AwaitedRestore } from "./restore.ts";
+import type { AwaitedRestore, RehearsalStatus } from "./restore.ts";
 
 export interface HealthAnswer {
   readonly status: "ok" | "degraded" | "maintenance";
@@ -103,6 +103,8 @@ export interface NodeAnswer {
   /** Absent until the node is in service and the running slot is marked good. */
   readonly bootloader?: BootloaderAnswer;
   readonly overlay: readonly OverlayAnswer[];
+  /** Present if the node is the rehearsal of a restore. It then reports no `clusterID`. */
+  readonly rehearsal?: RehearsalStatus;
   /** The node's nftables rules. Absent if it has neither a `firewall` block nor an overlay. */
   readonly firewall?: FirewallAnswer;
   readonly ha?: {

@@ -18,6 +18,22 @@ export interface RestoreBody {
   readonly document?: string;
   /** How a first boot restores the data of volumes. Without this, it restores none. */
   readonly volumes?: VolumeKeysBody;
+  /** Restores an isolated copy that cannot affect the original. An older node refuses this field. */
+  readonly rehearse?: boolean;
+}
+
+/** What the isolation of a rehearsal blocks, and what the node itself may still reach. */
+export interface RehearsalPlan {
+  readonly blocked: readonly string[];
+  readonly reachable: readonly string[];
+  /** The workloads that the rehearsal does not wait for. */
+  readonly untested: readonly string[];
+}
+
+/** The backup that a rehearsal has restored. */
+export interface RehearsalStatus {
+  readonly cluster: string;
+  readonly backupAt: string;
 }
 
 export interface StaleController {
@@ -58,6 +74,8 @@ export interface RestoreAnswer {
   readonly workloadTimeoutSeconds?: number;
   /** Present if the document has `backup.volumes`. Pass it to `POST /v1/volume-restore/plan`. */
   readonly volumeScope?: VolumeRestoreScope;
+  /** Present if the restore is a rehearsal. */
+  readonly rehearsal?: RehearsalPlan;
   readonly operation?: string;
 }
 
@@ -105,7 +123,7 @@ export interface AwaitedRestore {
   readonly isUploadDue?: true;
 }
 
-/** Lets cctl continue the restore of a new machine whose document has `backup.volumes`. */
+/** Lets cctl continue the restore of a new machine whose document has `backup.volumes`, or a rehearsal. */
 export interface FirstBootRestore {
   /** The SHA-256 of the uploaded backup. */
   readonly sha256: string;
@@ -138,8 +156,13 @@ export interface RestoreProgress {
   readonly missing: readonly string[];
   /** Commands that you can run to bring the missing workers back. */
   readonly hints: readonly string[];
-  /** After `cctl cluster recover`, the pods that are not waited for because their volumes were on lost controllers. */
+  /**
+   * The pods that are not waited for: after `cctl cluster recover`, those whose volumes were on lost controllers, and in
+   * a rehearsal, further replicas that cannot be scheduled on one machine.
+   */
   readonly stranded?: readonly string[];
+  /** The time from the start of a rehearsal until its workload ran. */
+  readonly durationSeconds?: number;
   readonly firstBoot?: FirstBootRestore;
 }
 

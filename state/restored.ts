@@ -1,3 +1,5 @@
+import type { FirstBootRestore, RehearsalPlan, RehearsalStatus } from "../api/restore.ts";
+import type { Document } from "../config/document.ts";
 import type { KeyValueRepository } from "./meta.ts";
 import type { CompletedCniHandover } from "./model.ts";
 
@@ -6,7 +8,7 @@ export interface RestoreRecord {
   readonly datastore: "etcd" | "sqlite";
   /** When the restored backup was made. */
   readonly backupAtMs?: number;
-  /** The names of the controllers that appear in the backup's data. */
+  /** The names of the controllers that appear in the backup's data. A rehearsal also lists the workers. */
   readonly controllers: readonly string[];
   /**
    * The other controllers, from the backup or from after it, that have not rejoined yet. Only those with a known
@@ -17,6 +19,20 @@ export interface RestoreRecord {
   readonly firstBoot?: { readonly isUnpacked: boolean; readonly handedOver?: CompletedCniHandover };
   /** Absent in records from older releases, which did not wait for workloads. */
   readonly workload?: PostRestoreWorkloadStatus;
+  readonly rehearsal?: RehearsalRecord;
+}
+
+export interface RehearsalRecord {
+  readonly of: RehearsalStatus;
+  readonly plan: RehearsalPlan;
+  /** The first boot accepts no other document. */
+  readonly documentSha256: string;
+  /** The nftables rules that isolate the node. */
+  readonly rules: string;
+  /** The original's `backup` block. It is not in the node's document, so that nothing can write to its destination. */
+  readonly copies?: NonNullable<Document["backup"]>;
+  /** Lets cctl continue the rehearsal. */
+  readonly request?: Omit<FirstBootRestore, "operation">;
 }
 
 export interface PostRestoreWorkloadStatus {
@@ -31,12 +47,16 @@ export interface PostRestoreWorkloadStatus {
   readonly missing?: readonly string[];
   readonly hints?: readonly string[];
   readonly stranded?: readonly string[];
+  readonly durationSeconds?: number;
 }
 
 export function readRestoreRecord(meta: Pick<KeyValueRepository, "get">): RestoreRecord | undefined {
   const text = meta.get("restored");
   return text === undefined ? undefined : (JSON.parse(text) as RestoreRecord);
 }
+
+export const readRehearsalRecord = (meta: Pick<KeyValueRepository, "get">): RehearsalRecord | undefined =>
+  readRestoreRecord(meta)?.rehearsal;
 
 export const writeRestoreRecord = (meta: Pick<KeyValueRepository, "set">, restored: RestoreRecord): void =>
   meta.set("restored", JSON.stringify(restored));

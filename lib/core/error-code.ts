@@ -348,6 +348,7 @@ type ListedCode =
   | "redirect"
   | "refused"
   | "registries"
+  | "rehearsal"
   | "reset-intent"
   | "resetting"
   | "restore-unfit"

@@ -17,7 +17,7 @@ const TIMEOUT_MS = 60_000;
 const NO_SUCH_OBJECT_CODE = "no-firewall";
 
 /** Runs nft. `script` is executed as one transaction, which takes effect completely or not at all. */
-async function runNft(
+export async function runNft(
   host: Host,
   action: string,
   args: readonly string[],

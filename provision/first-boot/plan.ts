@@ -38,6 +38,7 @@ import { renderNodeConfig } from "../../render/node-config.ts";
 import { isUrlBehindOverlay } from "../machine/secrets.ts";
 import {
   withBackupRestoreSteps,
+  withRehearsalCopies,
   lintJoinOnRestore,
   lintRestore,
   K0S_PATHS_REPLACED_BY_RESTORE,
@@ -154,7 +155,8 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
     document,
     renderK0sConfig({ document: withVrrpInterface(document, vrrpInterface), addresses }),
   );
-  const volumes = input.restoresVolumes === true && document.backup?.volumes ? [RESTORE_VOLUMES_STEP] : [];
+  const { backup } = withRehearsalCopies(document, restored);
+  const volumes = input.restoresVolumes === true && backup?.volumes ? [RESTORE_VOLUMES_STEP] : [];
   const stepsOf = (part: NodeConfigPart): readonly ProvisionStep[] => {
     const step = planConfigPartStep(part, rendered.files, rendered.hostname);
     // A part that is not listed here gets one generic step that writes its files and runs its hooks, or no step if it

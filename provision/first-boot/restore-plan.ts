@@ -37,6 +37,12 @@ export const RESTORE_VOLUMES_STEP: RestoreVolumesStep = {
   title: "restore the data of the volumes",
 };
 
+/** Returns the document that says where the copies of the volumes are. */
+export function withRehearsalCopies(document: Document, restored: RestoreRecord | undefined): Document {
+  const backup = restored?.rehearsal?.copies;
+  return backup === undefined ? document : { ...document, backup };
+}
+
 /**
  * The whole `db` directory is replaced, because an old SQLite log would corrupt the restored database and k0s does not
  * detect that.

@@ -412,3 +412,11 @@ test("lists the steps between two polls, unless the node is encrypted", () => {
   expect(renderMissedSteps(after("a"), after("a", "b", "c", "d"))).toEqual(["step: b", "step: c"]);
   expect(renderMissedSteps(after("a"), { ...after("a", "b", "c"), isKeyRequired: true })).toEqual([]);
 });
+
+test("a rehearsal is named as one, also on the console of an encrypted node", () => {
+  const rehearsing = node({ rehearsal: { cluster: "shop", backupAt: "2026-03-01T01:30:00.000Z" } });
+  for (const more of [{}, { isKeyRequired: true }] as const)
+    expect(renderStatusLines(view({ node: rehearsing, ...more }))).toContainEqual(
+      expect.stringMatching(/^rehearsal: /),
+    );
+});

@@ -161,6 +161,9 @@ function renderIdentity(view: ConsoleView, role: readonly string[]): string[] {
     `address: ${addressList === "" ? "none yet" : addressList}`,
     `phase: ${displayedNodePhase(view)}${view.boot?.slot === undefined ? "" : ` (slot ${view.boot.slot})`}`,
     ...role,
+    ...(node?.rehearsal === undefined
+      ? []
+      : ["rehearsal: this is an isolated copy of a cluster; only a reset ends it"]),
     ...(view.apiProblem === undefined ? [] : [`api: ${view.apiProblem}`]),
   ];
 }

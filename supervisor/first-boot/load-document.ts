@@ -26,6 +26,7 @@ import { importSeedSecrets } from "../../provision/machine/store-secrets.ts";
 import { watchInputFile } from "./input-files.ts";
 import { createNetworkWait } from "./node-link.ts";
 import { createBootstrapRemoteWait } from "./remote-wait.ts";
+import { readRehearsalRecord } from "../../state/restored.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 
 export interface ValidatedBootstrapDocument {
@@ -78,6 +79,12 @@ export async function findAndValidateDocument(
     for (const note of source.notes) reporter.warn(note);
     if (source.kind === "none") return ok({ looked: source.looked ?? [] });
     if (source.kind === "found") {
+      const rehearsal = readRehearsalRecord(services.state.meta);
+      if (rehearsal !== undefined && rehearsal.documentSha256 !== source.sha256) {
+        return fail("rehearsal", `this node is a rehearsal, so it refuses the document from ${source.origin}`, {
+          hint: "run `cctl restore --rehearse` again, or end the rehearsal with `cctl reset`",
+        });
+      }
       const taken = await importSeedSecrets(host, source.secrets);
       return taken.ok ? validateFoundDocument(services, source) : taken;
     }

@@ -39,6 +39,8 @@ import {
 } from "./fit.ts";
 import type { PlannedRestore, RestoreDependencies } from "./model.ts";
 import type { UploadedBackup } from "./upload.ts";
+import { inspectRehearsal, isSpareMachine } from "./rehearsal-inspect.ts";
+import { toRehearsal } from "./rehearsal-plan.ts";
 import { readPredecessorNames } from "../../state/volume-restore.ts";
 import { selectRestoreScope } from "../../api/restore-scope.ts";
 import { listMissingUploadedBundles } from "../../provision/images/push.ts";
@@ -56,8 +58,14 @@ export async function inspectAndPlanRestore(
   ports: RestoreDependencies,
   uploaded: UploadedBackup,
   documentText: string | undefined,
+  isRehearsal = false,
 ): Promise<Result<PlannedRestore, AppError>> {
   const { host, state } = ports;
+  if (isRehearsal && !isSpareMachine(state)) {
+    return fail("rehearsal", "a rehearsal needs a spare machine, and this one is or is becoming part of a cluster", {
+      hint: "use a machine that is installed and claimed, and has no document",
+    });
+  }
   const opened = await openUploadedBackup(ports, uploaded);
   if (!opened.ok) return opened;
   const backup = opened.value;
@@ -67,8 +75,11 @@ export async function inspectAndPlanRestore(
       hint: "omit --config, and run `cctl apply` with that document after the restore",
     });
   }
+  const originalText = documentText ?? backup.document;
+  const rehearsal = isRehearsal ? await inspectRehearsal(ports, backup, originalText) : undefined;
+  if (rehearsal?.ok === false) return rehearsal;
   const inspection = await (baseline === undefined
-    ? inspectBeforeFirstBoot(ports, backup, uploaded, documentText ?? backup.document)
+    ? inspectBeforeFirstBoot(ports, backup, uploaded, rehearsal?.value.text ?? originalText)
     : inspectInService(ports, backup, baseline));
   if (!inspection.ok) return inspection;
   // Before a first boot, a data disk for k0s is not mounted yet.
@@ -78,11 +89,13 @@ export async function inspectAndPlanRestore(
   const k0s = { key: uploaded.key, offset: backup.k0s.offset, sizeBytes: backup.k0s.sizeBytes };
   const { document, hostname } = inspection.value;
   const predecessors = baseline === undefined ? undefined : readPredecessorNames(state.meta);
+  const scope = selectRestoreScope(backup.manifest, hostname, predecessors);
+  const planned = { ...inspection.value, backup: { ...backup, k0s } };
+  if (rehearsal !== undefined) return ok(toRehearsal(planned, rehearsal.value.record, scope));
   return ok({
-    ...inspection.value,
-    ...(document.backup?.volumes && { volumeScope: selectRestoreScope(backup.manifest, hostname, predecessors) }),
-    backup: { ...backup, k0s },
-    responding: await findReachableStaleControllers(host, inspection.value.restored),
+    ...planned,
+    ...(document.backup?.volumes && { volumeScope: scope }),
+    responding: await findReachableStaleControllers(host, planned.restored),
   });
 }
 

@@ -10,7 +10,7 @@ import { parseJson } from "../../lib/core/json.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { isSameIpAddress } from "../../config/ip.ts";
 import { readNetwork } from "../../provision/network/read.ts";
-import { readClusterDataTimestamps, readRestoreRecord } from "../../state/restored.ts";
+import { readClusterDataTimestamps, readRehearsalRecord, readRestoreRecord } from "../../state/restored.ts";
 import { withTimeoutFallback } from "../node/deadline.ts";
 import {
   type RestorePeerIdentity,
@@ -59,8 +59,12 @@ export function createRestorePeerChecker(node: FencingDependencies): RestorePeer
     return key.ok && key.value.trim() !== "" ? new Secret("k0s's key", key.value) : undefined;
   }
 
-  /** Returns undefined during a restore, because the node's data is not settled yet, and once the node is fenced. */
+  /**
+   * Returns undefined during a restore, because the node's data is not settled yet, and once the node is fenced. A
+   * rehearsal has the cluster's key but no identity, so it neither fences nor is fenced.
+   */
   async function readOwnIdentity(): Promise<RestorePeerIdentity | undefined> {
+    if (readRehearsalRecord(state.meta) !== undefined) return undefined;
     const [dates, baseline] = [readClusterDataTimestamps(state.meta), state.baseline.get()];
     if (dates === undefined || baseline === undefined || state.operations.running()?.kind === "restore")
       return undefined;

@@ -19,7 +19,7 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
     (node) => !volumeScope?.nodes.includes(node),
   );
   const when = (condition: boolean, line: string): readonly string[] => (condition ? [line] : []);
-  return {
+  const answer: ReturnType<typeof toRestoreResponse> = {
     onto: isInService ? "in-service" : "first-boot",
     hostname,
     backup: { at: manifest.at, hostname: manifest.hostname, cluster: manifest.cluster.name },
@@ -93,5 +93,22 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
     secrets: listReferencedSecretFiles(document, (field) => !field.startsWith("join.")).map(({ name }) => name),
     ...(volumeScope && { volumeScope }),
     workloadTimeoutSeconds: RESTORE_WORKLOAD_TIMEOUT_MS / 1000,
+  };
+  if (restored.rehearsal === undefined) return answer;
+  return {
+    ...answer,
+    lost: [
+      "the original's Nodes, addresses, tunnels, data disks, backup schedule, log upload, UPS and automatic upgrades",
+      ...removals.lost,
+    ],
+    warnings: [
+      "a privileged pod, or one with the NET_ADMIN or NET_RAW capability, could lift or evade the block on purpose",
+      "the machine gets the cluster's keys and data, on its system disk",
+      "pods that are tied to a Node's name, or need anything outside the cluster, will not become ready",
+      ...removals.warnings,
+      ...findings.map(formatFinding),
+    ],
+    isJoinable: false,
+    rehearsal: restored.rehearsal.plan,
   };
 }

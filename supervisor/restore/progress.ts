@@ -24,14 +24,21 @@ export function readPostRestoreWorkloadStatus(
 
 export function readRestoreProgress(meta: Pick<KeyValueRepository, "get">): RestoreProgress {
   const awaited = readPostRestoreWorkloadStatus(meta);
-  const { state = "none", missing = [], hints = [], stranded = [] } = awaited ?? {};
-  return { state, missing, hints, ...(stranded.length > 0 && { stranded }) };
+  const { state = "none", missing = [], hints = [], stranded = [], durationSeconds } = awaited ?? {};
+  return {
+    state,
+    missing,
+    hints,
+    ...(stranded.length > 0 && { stranded }),
+    ...(durationSeconds !== undefined && { durationSeconds }),
+  };
 }
 
 /** Returns the restore that set this machine up, unless another one has followed it. */
 export function readFirstBootRestore({ meta, operations }: NodeStateStore): Pick<RestoreProgress, "firstBoot"> {
-  const [backup, running] = [readVolumeRestoreRecord(meta)?.backup, operations.running()];
-  if (backup === undefined || readRestoreRecord(meta)?.firstBoot === undefined) return {};
+  const [restored, running] = [readRestoreRecord(meta), operations.running()];
+  const backup = restored?.rehearsal?.request ?? readVolumeRestoreRecord(meta)?.backup;
+  if (backup === undefined || restored?.firstBoot === undefined) return {};
   return { firstBoot: { ...backup, ...(running?.kind === "bootstrap" && { operation: running.id }) } };
 }
 

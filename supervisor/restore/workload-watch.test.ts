@@ -185,7 +185,8 @@ test("does not wait for anything that was already down at backup time", async ()
   };
   const source = setUpRestoredCluster();
   breakSome(source.lists);
-  const { notRunning } = await readClusterStateForBackup(source.host);
+  const { notRunning, nodeAddresses } = await readClusterStateForBackup(source.host);
+  expect(nodeAddresses).toContain("192.0.2.21");
   expect(notRunning).toEqual(["Node w1", "Deployment apps/web"]);
   const { lists, after } = setUpRestoredCluster(notRunning);
   breakSome(lists);
@@ -249,4 +250,37 @@ test("a recovery still waits for a pod whose volume is on a remaining node", asy
 
 test("the restore of an ordinary backup waits for pods whose volumes are on another controller", async () => {
   expect((await setUpLostVolume({}).after(0)).missing).toHaveLength(2);
+});
+
+test("a rehearsal does not wait for further replicas that cannot be scheduled, and suggests nothing for workers", async () => {
+  const rehearsal = {
+    of: { cluster: "shop", backupAt: "" },
+    plan: { blocked: [], reachable: [], untested: [] },
+    documentSha256: "",
+    rules: "",
+  };
+  const workload = { sinceMs: NOW_MS, notRunning: [], state: "waiting" } as const;
+  const { lists, after } = setUpRestoredCluster([], {
+    datastore: "etcd",
+    controllers: [],
+    former: [],
+    workload,
+    rehearsal,
+  });
+  const unschedulable = (name: string) => ({
+    metadata: metadata(name, "ReplicaSet web-1"),
+    status: { conditions: [{ type: "PodScheduled", reason: "Unschedulable" }] },
+  });
+  lists["replicasets"] = [{ metadata: metadata("web-1", "Deployment web"), spec: { replicas: 2 } }];
+  lists["daemonsets"] = [];
+  lists["leases"] = [lease("n1")];
+  lists["pods"] = [unschedulable("web-1-a"), unschedulable("web-1-b")];
+  expect(await after(0)).toMatchObject({
+    missing: ["Node w1: its kubelet has not reported", "Deployment apps/web: 0 of 2 pods ready (Unschedulable)"],
+    hints: [],
+  });
+  lists["nodes"] = [node("n1")];
+  lists["pods"] = [pod("web-1-a", "ReplicaSet web-1", "n1"), unschedulable("web-1-b")];
+  await after(20);
+  expect(await after(10)).toMatchObject({ state: "finished", stranded: ["Pod apps/web-1-b"], durationSeconds: 30 });
 });

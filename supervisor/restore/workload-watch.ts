@@ -9,7 +9,12 @@ import { isQuotaExceededError, writeTestLease } from "../../k0s/datastore/api-se
 import { listBoundVolumes } from "../../k0s/volumes/bound.ts";
 import { type ClusterWorkloadState, findMissingWorkloads } from "../../k0s/workload/missing.ts";
 import { readClusterWorkloads } from "../../k0s/workload/snapshot.ts";
-import { type PostRestoreWorkloadStatus, readRestoreRecord, writeRestoreRecord } from "../../state/restored.ts";
+import {
+  type PostRestoreWorkloadStatus,
+  readRehearsalRecord,
+  readRestoreRecord,
+  writeRestoreRecord,
+} from "../../state/restored.ts";
 import { createRestoredAlarmClearer, isRestoredDataStarting } from "./clear-alarms.ts";
 import {
   formatMissingWorkerHints,
@@ -48,6 +53,14 @@ function formatProgress({ state, missing, hints }: RestoreProgress): string {
   return [summary, ...missing, ...hints].join("; ");
 }
 
+/** Lists the pods that cannot be scheduled, for example because of anti-affinity, although another replica is ready. */
+function listSurplusReplicas({ pods }: ClusterWorkloadState): readonly string[] {
+  const running = new Set(
+    pods.flatMap(({ owner, isReady, isExpected }) => (isReady && isExpected ? (owner ?? []) : [])),
+  );
+  return pods.flatMap(({ id, owner = "", reason }) => (reason === "Unschedulable" && running.has(owner) ? id : []));
+}
+
 export function createRestoredWorkloadWatcher(
   ports: RestoredWorkloadWatchDependencies,
 ): Watcher & { readonly healthProblems: () => readonly HealthProblem[] } {
@@ -83,15 +96,18 @@ export function createRestoredWorkloadWatcher(
     const name = ports.node()?.name;
     const isNewMachine = readRestoreRecord(state.meta)?.firstBoot !== undefined;
     const ownNode = name === undefined ? undefined : { name, isNewMachine };
-    const stranded = isRecovery === true && !isNewMachine ? await listStrandedPods(snapshot.value) : [];
+    const isRehearsal = readRehearsalRecord(state.meta) !== undefined;
+    const lost = isRecovery === true && !isNewMachine ? await listStrandedPods(snapshot.value) : [];
+    const stranded = isRehearsal ? listSurplusReplicas(snapshot.value) : lost;
     const criteria = { sinceMs, untilMs, ignored: notRunning, ownNode, stranded: new Set(stranded) };
     const found = findMissingWorkloads(snapshot.value, criteria);
     const overflow = found.length > MAX_LISTED ? [`and ${found.length - MAX_LISTED} more`] : [];
     const workers = found.flatMap(({ silentNode }) => silentNode ?? []).filter((worker) => worker.name !== name);
     return {
       missing: [...balancer, ...found.slice(0, MAX_LISTED).map(({ id, reason }) => `${id}: ${reason}`), ...overflow],
-      hints: formatMissingWorkerHints(workers.slice(0, MAX_HINTED_WORKERS)),
-      ...(isRecovery && { stranded }),
+      // In a rehearsal, these commands would act on the original's workers.
+      hints: isRehearsal ? [] : formatMissingWorkerHints(workers.slice(0, MAX_HINTED_WORKERS)),
+      ...((isRecovery ?? isRehearsal) && { stranded }),
     };
   }
 
@@ -108,7 +124,9 @@ export function createRestoredWorkloadWatcher(
     const isFinished = runningSinceMs !== undefined && nowMs - runningSinceMs >= STABLE_MS;
     const isOverdue = runningSinceMs === undefined && host.clock.nowMs() >= awaited.dueMs;
     const next = isFinished ? "finished" : isOverdue ? "overdue" : awaited.state;
-    const workload = { ...restored.workload, ...findings, state: next } as const;
+    const durationSeconds = Math.round((host.clock.nowMs() - awaited.sinceMs) / 1000);
+    const duration = isFinished && restored.rehearsal !== undefined && { durationSeconds };
+    const workload = { ...restored.workload, ...findings, ...duration, state: next } as const;
     if (!Bun.deepEquals(workload, restored.workload)) writeRestoreRecord(state.meta, { ...restored, workload });
     if (next === awaited.state) return;
     runningSinceMs = undefined;
@@ -118,7 +136,9 @@ export function createRestoredWorkloadWatcher(
         ? {
             kind: "restore-finished",
             severity: "info",
-            message: `the restore is finished: ${formatRunningWorkload(findings)}`,
+            message: restored.rehearsal
+              ? "the rehearsal is finished: the workload is running"
+              : `the restore is finished: ${formatRunningWorkload(findings)}`,
           }
         : { kind: "restore-overdue", severity: "error", message: formatProgress(workload) },
     );

@@ -9,6 +9,7 @@ import { readJsonBody, validateBody } from "./body.ts";
 import { parseDryRunForRoute, type DryRunRoute, parseDryRunParameter, refuseDryRunInBody } from "./dry-run.ts";
 import type { RequestContext } from "./http-server.ts";
 import { formatErrorForResponse, ErrorResponse, problem } from "./problem.ts";
+import { isRouteAllowedInRehearsal, refuseIfRehearsal } from "./rehearsal-guard.ts";
 import { type HttpResponse, toFetchResponse } from "./response.ts";
 import type { BackupStoreUploaderRoute, Route } from "./route.ts";
 import { isRouteAllowedAfterDiskMove } from "./routes/moved.ts";
@@ -71,7 +72,8 @@ export function requireRouteAvailable(
         problem(409, formatErrorForResponse(movedOrClonedDiskError(diskMove)), { reason: "other-board" }),
       );
     }
-    return next();
+    const refusal = isRouteAllowedInRehearsal(route) ? undefined : refuseIfRehearsal(services);
+    return refusal === undefined ? next() : respond(c, refusal);
   };
 }
 

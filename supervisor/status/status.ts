@@ -9,6 +9,7 @@ import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Document } from "../../config/document.ts";
 import type { NodeStateStore } from "../../state/open.ts";
+import { readRehearsalRecord } from "../../state/restored.ts";
 import type { DiskMoveBetweenMachines } from "../node/machine-change-hold.ts";
 import type { BootstrapControl } from "../node/bootstrap-control.ts";
 import { readIdentityStatus } from "./identity.ts";
@@ -176,7 +177,9 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       return found ?? [];
     };
     const overlays = readPendingDocument().then((awaited) => collectors.overlay(awaited ?? document));
-    const pendingIdentity = readIdentityStatus(host, isInService() ? document?.role : undefined);
+    const rehearsal = readRehearsalRecord(state.meta)?.of;
+    // A rehearsal has the original's CA, but no client may take it for a member of that cluster.
+    const pendingIdentity = readIdentityStatus(host, isInService() && !rehearsal ? document?.role : undefined);
     const pendingUsage = awaitStatusPart(readUsage(), undefined);
     const pendingSpace = input.space && awaitStatusPart(input.space.filesystems(), undefined);
     const pendingDiskHealth = awaitStatusPart(collectors.care(), null);
@@ -298,6 +301,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       phase,
       ...clusterIdentityOf(known, state.baseline.get()),
       ...(await pendingIdentity),
+      ...(rehearsal && { rehearsal }),
       os: { name: machine.osName, kernel: machine.kernel, booted: bootedReleaseOf(input, variant) },
       ...(upgrade?.ok === true && { upgrade: upgrade.value }),
       ...(automatic && { automatic }),

@@ -11,7 +11,7 @@ import { recordRestoreTime, readRestoreRecord, writeRestoreRecord } from "../../
 import { buildK0sRestoreArchive } from "./archive.ts";
 import { deleteStaleControllerObjects, findReachableStaleControllers } from "./stale-controllers.ts";
 import { refuseIfStaleControllersReachable } from "../../../api/messages/stale-controllers.ts";
-import type { RestoreStep } from "../../../provision/first-boot/restore-plan.ts";
+import { type RestoreStep, withRehearsalCopies } from "../../../provision/first-boot/restore-plan.ts";
 import { createRestoreEntryFilter, removeManifestStacksExcept } from "./stacks.ts";
 import { ACCEPTED_BACKUP_PATH, readStagedBackupRange, stagedBackupRangeSchema } from "./staged.ts";
 import {
@@ -25,6 +25,7 @@ import {
 import type { Document } from "../../../config/document.ts";
 import { readVolumeRestoreRecord } from "../../../state/volume-restore.ts";
 import { type FirstBootVolumeDependencies, createVolumeRestoreExecutor } from "../../volume-restore/first-boot.ts";
+import { isolateRehearsal } from "./isolate.ts";
 import { rebindVolumes } from "../../volume-restore/rebind.ts";
 
 /**
@@ -61,10 +62,11 @@ export interface FirstBootRestoreDependencies extends DatastoreSwapDependencies 
 
 export function createRestoreExecutors(
   ports: FirstBootRestoreDependencies & FirstBootVolumeDependencies,
-  document: Document,
+  ownDocument: Document,
   warn: (message: string) => void,
 ): StepExecutorsByKind<RestoreStep> {
   const { host, paths, state } = ports;
+  const document = withRehearsalCopies(ownDocument, readRestoreRecord(state.meta));
   let isTidy = false;
   return {
     "restore:unpack": {
@@ -87,7 +89,9 @@ export function createRestoreExecutors(
           host,
           warn,
         });
+        const { rehearsal } = restored;
         const unpacked = await runInSequence([
+          ...(rehearsal === undefined ? [] : [() => isolateRehearsal(ports, rehearsal.rules)]),
           () => setOldDatastoreAside(ports),
           () => removeManifestStacksExcept(host.files, stacks),
           () => runK0sRestore(ports, archive),

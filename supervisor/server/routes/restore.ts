@@ -23,6 +23,7 @@ import { readVolumePlacement } from "../../volumes/placement-watch.ts";
 import { jsonResponse, problem, type ErrorResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
 import { refuseIfRecoveryKeyMissing } from "../require-recovery-key.ts";
+import { refuseIfRehearsal } from "../rehearsal-guard.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -46,6 +47,9 @@ const restoreSchema = z.strictObject({
   volumes: volumeKeysSchema
     .optional()
     .meta({ description: "how a first boot restores the data of volumes; default: not at all" }),
+  rehearse: z.boolean().optional().meta({
+    description: "restores an isolated copy that cannot affect the original, on a machine without a document",
+  }),
 });
 type RestoreRequestBody = z.output<typeof restoreSchema>;
 
@@ -146,11 +150,16 @@ async function handleRestore(context: RouteContext<RestoreRequestBody>): Promise
   const { services, body, isDryRun, requester, note, requestContext } = context;
   const ports = services.restore;
   if (ports === undefined) return liveSystemProblem();
+  const isRehearsal = body.rehearse === true;
+  const rehearsing =
+    isRehearsal && services.state.baseline.get() === undefined ? undefined : refuseIfRehearsal(services);
+  if (rehearsing !== undefined) return rehearsing;
   const uploaded = ports.upload.whole(body.sha256);
   if (!uploaded.ok) return toProblemResponse(uploaded.error);
   const awaited = services.state.baseline.get() === undefined ? readAwaitedBackup(services.state.meta) : undefined;
-  if (awaited !== undefined) return handleAwaitedBackup(context, { ports, awaited, uploaded: uploaded.value });
-  const planned = await inspectAndPlanRestore(ports, uploaded.value, body.document);
+  if (awaited !== undefined && !isRehearsal)
+    return handleAwaitedBackup(context, { ports, awaited, uploaded: uploaded.value });
+  const planned = await inspectAndPlanRestore(ports, uploaded.value, body.document, isRehearsal);
   if (!planned.ok) return toProblemResponse(planned.error);
   const { volumeScope: scope } = planned.value;
   const plan = toRestoreResponse(planned.value);
@@ -180,7 +189,10 @@ async function handleRestore(context: RouteContext<RestoreRequestBody>): Promise
     ports.state.meta.remove("volume-rebind");
     if (scope === undefined) ports.state.meta.remove("volume-restore");
     const prepared = scope && (await prepareVolumeRestore(ports, { scope, mode, backup }, passwords));
-    const staged = prepared?.ok === false ? prepared : await stageRestoreForFirstBoot(ports, planned.value);
+    const { rehearsal } = planned.value.restored;
+    const restored = { ...planned.value.restored, ...(rehearsal && { rehearsal: { ...rehearsal, request: backup } }) };
+    const staged =
+      prepared?.ok === false ? prepared : await stageRestoreForFirstBoot(ports, { ...planned.value, restored });
     if (!staged.ok) return problem(503, formatError(staged.error), { reason: "not-written" });
     const { text, document } = planned.value;
     const saved = await acceptFirstBootDocument(services, { text, document, requester, origin: "apply" });
