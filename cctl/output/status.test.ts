@@ -311,3 +311,10 @@ node         c2, single, cluster shop, in-service, healthy, release 0.1.0, holds
     expect(text).toContain("held by c2 and 52:54:00:00:00:99\n\nnode         c2");
   });
 });
+
+test("the status of a rehearsal names its backup", () => {
+  const rehearsal = { cluster: "shop", backupAt: "2026-03-01T01:30:00.000Z" };
+  expect(formatNodeStatus({ ...node, rehearsal }, plainColorizer)).toMatch(
+    /\nrehearsal +an isolated copy of cluster shop as of 2026-03-01T01:30:00.000Z/,
+  );
+});

@@ -22,6 +22,7 @@ import { formatRaidMemberCount } from "../../raid/report.ts";
 import { describeDatastore } from "../../api/messages/datastore.ts";
 import { describeEtcdQuorum } from "../../api/messages/etcd-health.ts";
 import { describeHealth } from "../../api/messages/health.ts";
+import { describeRehearsal } from "../../api/messages/rehearsal.ts";
 import { formatKernelArgsLines, formatReleaseLines } from "../../api/messages/upgrade-lines.ts";
 
 export const formatStatusRows = (rows: readonly LabeledRow[]): string => formatColumns(rows, { width: 13 });
@@ -67,6 +68,7 @@ export function buildStatusRows(
   ];
   const localNameNote = isAmongSeveral && localName !== node.hostname && `local name ${escapeControlChars(localName)}`;
   add("node", paint(escapeControlChars(node.hostname), "bold"), localNameNote, ...identity);
+  add("rehearsal", node.rehearsal && paint(escapeControlChars(describeRehearsal(node.rehearsal)), "yellow"));
   add("health", formatVerdict(node, paint), `up ${formatShortDuration(node.health.uptimeSeconds)}`);
   const failed = node.health.checks.filter(({ ok }) => !ok);
   for (const check of failed) {

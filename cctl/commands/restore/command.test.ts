@@ -1,6 +1,7 @@
 /** Tests `cctl restore` against a scripted node. */
-import { afterEach, expect, test } from "bun:test";
+import { afterEach, describe, expect, test } from "bun:test";
 import type { RestoreAnswer, RestoreProgress } from "../../../api/restore.ts";
+import type { VolumeRestoreItem } from "../../../api/volume-restore.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { runCctl } from "../../../test/support/run-cctl.ts";
 import {
@@ -34,12 +35,14 @@ const PLAN: RestoreAnswer = {
   isOnDataDisk: false,
 };
 
+const MAC = "52:54:00:00:00:31";
 const GRANT = { id: "5d1c", user: "bob", role: "admin", issuedBy: "ann", state: "valid" };
 
 async function setUpRestore(
   plan: RestoreAnswer | ScriptedResponse = PLAN,
   phase = "succeeded",
   progress: RestoreProgress[] = [],
+  volumes: readonly VolumeRestoreItem[] = [],
 ) {
   const { key, recipient } = await generateBackupKeyPair();
   const sealed = await encryptSampleBackup(SAMPLE_BACKUP_FACTS, SAMPLE_BACKUP_CONTENT, [recipient]);
@@ -48,9 +51,11 @@ async function setUpRestore(
   const operation = { id: "op1", kind: "bootstrap", phase, steps: [], failureReason: "kine fails" };
   const begun = () => peer.requests.filter(({ method, path }) => method === "POST" && path === "/v1/restore");
   const respond = ({ method, path }: ReceivedRequest): ScriptedResponse => {
-    if (!("onto" in plan)) return path.includes("dryRun") ? plan : {};
+    if (path === "/v1/volume-restore") return { body: { state: "finished", locked: [], items: volumes, warnings: [] } };
+    if (!("onto" in plan)) return path.includes("dryRun") ? plan : { body: {} };
     if (path.includes("dryRun")) return { body: plan };
-    if (path === "/v1/node") return { body: { phase: plan.onto === "in-service" ? "in-service" : "provisioning" } };
+    if (path === "/v1/node")
+      return { body: { phase: plan.onto === "in-service" ? "in-service" : "provisioning", macAddresses: [MAC] } };
     if (path === "/v1/restore" && method === "GET")
       return { body: progress.length > 1 ? progress.shift() : progress[0] };
     if (path === "/v1/restore") return { body: { ...plan, ...(plan.onto === "in-service" && { operation: "op1" }) } };
@@ -186,4 +191,78 @@ test("ends by naming cluster apply, in place of the steps to join by hand, if a 
   const { out } = await restore(["--yes"]);
   expect(out).toMatch(/cctl reset 192\.0\.2\.12 --destroy-cluster\nNext: .* cctl cluster apply -f FILE\n$/);
   expect(out).not.toContain("join-token");
+});
+
+describe("--rehearse", () => {
+  const REHEARSAL: RestoreAnswer = {
+    ...PLAN,
+    onto: "first-boot",
+    former: [],
+    workloadTimeoutSeconds: 600,
+    rehearsal: { blocked: ["pods"], reachable: ["DNS"], untested: ["Jobs"] },
+  };
+  const FINISHED: RestoreProgress = { state: "finished", missing: [], hints: [], durationSeconds: 125 };
+  const FLAGS = ["--rehearse", "--yes"];
+
+  test("shows the isolation, asks the node for a rehearsal, and ends with a verdict", async () => {
+    const { peer, begun, restore } = await setUpRestore(REHEARSAL, "succeeded", [FINISHED]);
+    const { status, out } = await restore(FLAGS);
+    expect(out).toStartWith(`rehearsal of a restore on n1 (${peer.address}); the original cluster is not changed`);
+    expect(out).toContain("  blocked:\n    - pods\n  the node itself may still reach:\n    - DNS\n");
+    expect(out).toContain(
+      `rehearsal passed: the workload ran after 2m5s\n  came back:\n    - the objects of cluster shop, from ${AT}, 3h30m ago\n  not tested:\n    - Jobs\n`,
+    );
+    expect([status, begun().map(({ body }) => String(body))]).toEqual([
+      0,
+      [expect.stringContaining('"rehearse":true')],
+    ]);
+  });
+
+  test("fails if a volume has no copy, although the workload runs", async () => {
+    const volumes = [{ name: "shop/db", path: "/v/db", action: "no-copy" }] as const;
+    const { status, out } = await (await setUpRestore(REHEARSAL, "succeeded", [FINISHED], volumes)).restore(FLAGS);
+    expect([status, out]).toEqual([1, expect.stringMatching(/FAILED[^]*did not come back:\n {4}- shop\/db: NO COPY/)]);
+  });
+
+  test("fails and names the workloads that do not run", async () => {
+    const waiting: RestoreProgress = { state: "waiting", missing: ["Deployment shop/web: not ready"], hints: [] };
+    const { restore } = await setUpRestore(REHEARSAL, "succeeded", [waiting]);
+    const { status, out } = await restore([...FLAGS, "--timeout", "1s"]);
+    expect([status, out]).toEqual([1, expect.stringMatching(/FAILED\n[^]*did not come back:\n {4}- Deployment shop/)]);
+  });
+
+  test("is not continued by a command without the flag", async () => {
+    const firstBoot = { sha256: "", answer: REHEARSAL, operation: "op1" };
+    const { peer, restore } = await setUpRestore(REHEARSAL, "succeeded", [{ ...FINISHED, firstBoot }]);
+    await restore(["--rehearse", "--dry-run"]);
+    const { body } = peer.requests.find(({ path }) => path.includes("dryRun")) ?? {};
+    firstBoot.sha256 = (JSON.parse(String(body)) as { sha256: string }).sha256;
+    expect((await restore(FLAGS)).err).toContain("continues that restore");
+    expect((await restore(["--dry-run"])).err).not.toContain("continues that restore");
+  });
+
+  test("refuses a machine that a cluster's record has by its fingerprint, MAC address or address", async () => {
+    const { host, peer, restore } = await setUpRestore(REHEARSAL);
+    for (const machine of [
+      { fingerprint: peer.fingerprint },
+      { fingerprint: "old", mac: MAC },
+      { host: "127.0.0.1" },
+    ]) {
+      host.put("/home/ann/.corium/clusters/other.json", JSON.stringify({ machines: { w1: machine } }));
+      expect((await restore(FLAGS)).err).toContain(
+        "is a machine of the cluster in /home/ann/.corium/clusters/other.json",
+      );
+    }
+    expect(peer.requests.filter(({ method }) => method !== "GET")).toEqual([]);
+  });
+
+  test("starts nothing on a node that does not know rehearsals", async () => {
+    const body = {
+      error: "invalid body",
+      reason: "invalid-body",
+      problems: [{ severity: "error", code: "unrecognized_keys", path: "", message: 'unrecognized key: "rehearse"' }],
+    };
+    const { begun, restore } = await setUpRestore({ status: 400, body });
+    expect([(await restore(FLAGS)).err, begun()]).toEqual([expect.stringContaining("cannot rehearse a restore"), []]);
+  });
 });

@@ -17,10 +17,12 @@ import { sendRecoveryKeyIfNeeded } from "../../actions/recovery-key.ts";
 import { readClusterRecords } from "../../store/cluster-record.ts";
 import { isManagedMachine } from "../../store/managed-nodes.ts";
 import { CLUSTER_APPLY_NEXT_STEP, formatRejoinInstructions, formatRestorePlan } from "./output.ts";
+import { concludeRehearsal, formatRehearsalPlan, refuseClusterMachine } from "./rehearsal.ts";
+import { isUnknownBodyField } from "../../client/too-old.ts";
 import { uploadBackup, verifyAndDecrypt } from "./upload.ts";
 import { parseWorkloadTimeout, waitForWorkload, WORKLOAD_TIMEOUT_FLAG } from "./wait.ts";
 import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
-import { VOLUME_DATA_FLAG, readVolumeDataFlags } from "../../actions/volume-restore.ts";
+import { VOLUME_DATA_FLAG, readVolumeDataFlags, unlockVolumesDuring } from "../../actions/volume-restore.ts";
 import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
 import {
   type PlanWithVolumeData,
@@ -45,6 +47,7 @@ export const restoreCommand: CctlCommand = {
     BACKUP_KEY_FLAG,
     VOLUME_DATA_FLAG,
     WORKLOAD_TIMEOUT_FLAG,
+    { name: "rehearse", help: "Restore an isolated copy on a spare machine, without affecting the original" },
     { name: "dry-run", help: "Show what would be lost and which nodes must be powered off" },
   ],
   run: restore,
@@ -62,10 +65,17 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
   const config = flags.get("config");
   const document = config === undefined ? undefined : await readValidatedDocument(context, config, "new node");
   if (document?.ok === false) return document;
+  const rehearse = flags.has("rehearse");
   return runNodeChange(context, args, async (client) => {
+    const isSpare = rehearse ? await refuseClusterMachine(context, client) : undefined;
+    if (isSpare?.ok === false) return isSpare;
     const sent = await uploadBackup(client, file, plaintext.value);
     if (!sent.ok) return sent;
-    const body: RestoreBody = { sha256: sent.value, ...(document && { document: document.value.text }) };
+    const body: RestoreBody = {
+      sha256: sent.value,
+      ...(document && { document: document.value.text }),
+      ...(rehearse && { rehearse }),
+    };
     const session = { context, client, node, volumeData: volumeData.value, timeoutMs: timeoutMs.value };
     const earlier = await findRestoreToContinue(client, body);
     if (earlier === undefined) return planRestore(session, file, body, flags.has("dry-run"));
@@ -96,6 +106,11 @@ async function planRestore(
 ): Promise<Result<Change, AppError>> {
   const { context, client, node } = session;
   const planned = await client.post("/v1/restore?dryRun=true", body);
+  if (!planned.ok && isUnknownBodyField(planned.error, "rehearse")) {
+    return fail("too-old", `${client.label} runs a release that cannot rehearse a restore; nothing was changed`, {
+      hint: "install the machine from the ISO of this release",
+    });
+  }
   const withData = planned.ok ? await planVolumeData(session, body, planned.value.json) : planned;
   if (!withData.ok) return fail(withData.error.code, `cannot restore ${file}`, { cause: withData.error });
   const { plan, volumeData } = withData.value;
@@ -103,10 +118,16 @@ async function planRestore(
   const nextSteps = isDryRun ? formatRejoinInstructions(node, plan, await isManagedByFile(context, plan)) : "";
   const noStaleControllers = refuseIfStaleControllersReachable(plan.former.filter(({ isAnswering }) => isAnswering));
   return ok({
-    text: formatRestorePlan(client.label, plan, context.clock.nowMs(), volumeLines) + nextSteps,
+    text:
+      (plan.rehearsal ? formatRehearsalPlan : formatRestorePlan)(
+        client.label,
+        plan,
+        context.clock.nowMs(),
+        volumeLines,
+      ) + nextSteps,
     data: { ...plan, ...(volumeData && { volumeData }) },
     error: noStaleControllers.ok ? undefined : noStaleControllers.error,
-    question: `Restore cluster ${plan.backup.cluster} to its state at ${plan.backup.at}`,
+    question: `${plan.rehearsal ? "Rehearse restoring" : "Restore"} cluster ${plan.backup.cluster} to its state at ${plan.backup.at}`,
     execute: () => startRestore(session, body, withData.value),
   });
 }
@@ -149,6 +170,11 @@ async function followRestore(
 ): Promise<Result<unknown, AppError>> {
   const { context, client, node } = session;
   const follow = async () => (operation === undefined ? ok(undefined) : followOperation(context, client, operation));
+  if (answer.rehearsal !== undefined) {
+    const started = await unlockVolumesDuring(context, session.volumeData, () => client, follow);
+    const timeoutMs = session.timeoutMs ?? (answer.workloadTimeoutSeconds ?? 0) * 1000;
+    return started.ok ? concludeRehearsal(context, client, answer, timeoutMs) : started;
+  }
   const followed = await (answer.onto === "first-boot" && answer.volumeScope
     ? followVolumeData(session, follow)
     : follow());

@@ -25,13 +25,14 @@ export interface PlanWithVolumeData {
 /** Finds a restore of the same backup that an interrupted cctl has started. One that failed is started again instead. */
 export async function findRestoreToContinue(
   client: NodeClient,
-  { sha256, document }: RestoreBody,
+  { sha256, document, rehearse = false }: RestoreBody,
 ): Promise<FirstBootRestore | undefined> {
   const progress = await client.get("/v1/restore");
   if (!progress.ok || progress.value.json?.firstBoot?.sha256 !== sha256) return undefined;
   const { state, firstBoot } = progress.value.json;
-  // With a document, the command cannot mean a second restore, because a node in service refuses one.
-  const isSameCommand = state === "waiting" || (state !== "none" && document !== undefined);
+  if (rehearse !== (firstBoot.answer.rehearsal !== undefined)) return undefined;
+  // With a document or as a rehearsal, the command cannot mean a second restore, because a node in service refuses one.
+  const isSameCommand = state === "waiting" || (state !== "none" && (document !== undefined || rehearse));
   return firstBoot.operation !== undefined || isSameCommand ? firstBoot : undefined;
 }
 
