@@ -30,16 +30,16 @@ const KEPT_FIELDS = [
   "k0s.patch",
 ];
 
-/** These settings under `k0s.patch.spec` lead to the original's machines or to its datastore. */
+/** These settings of `k0s.patch` lead to the original's machines or to its datastore. */
 const REMOVED_PATCH_FIELDS = [
-  "api.address",
-  "api.externalAddress",
-  "konnectivity.externalAddress",
-  "network.controlPlaneLoadBalancing",
-  "network.nodeLocalLoadBalancing",
-  "storage.etcd.externalCluster",
-  "storage.etcd.peerAddress",
-  "storage.kine",
+  "spec.api.address",
+  "spec.api.externalAddress",
+  "spec.konnectivity.externalAddress",
+  "spec.network.controlPlaneLoadBalancing",
+  "spec.network.nodeLocalLoadBalancing",
+  "spec.storage.etcd.externalCluster",
+  "spec.storage.etcd.peerAddress",
+  "spec.storage.kine",
 ];
 
 /** `original` is `text`, parsed. The result describes one machine that runs every pod and keeps its own network. */
@@ -60,7 +60,7 @@ export function deriveRehearsalDocument(text: string, original: Document): strin
     const value = source.getIn([...root, ...path], true);
     if (value !== undefined) derived.setIn(path, value);
   }
-  for (const path of REMOVED_PATCH_FIELDS.map((field) => `k0s.patch.spec.${field}`.split("."))) {
+  for (const path of REMOVED_PATCH_FIELDS.map((field) => ["k0s", "patch", ...field.split(".")])) {
     const parent = derived.getIn(path.slice(0, -1));
     if (isMap(parent)) parent.delete(path.at(-1));
   }

@@ -1,25 +1,30 @@
-// needs: root, network namespaces, nft, ping, setpriv, cgroup v2
+// needs: nft, ping
 /** Loads the rules of a rehearsal with the real nft, and sends packets through them on a private LAN. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { mkdirSync, rmdirSync } from "node:fs";
 import { renderRehearsalRules } from "../../render/firewall/rehearsal.ts";
 import { runOnSandboxHost, runProgramOrThrow } from "../../sandbox/container/process.ts";
 import { findReachable, listTargets } from "../firewall/probe.ts";
-import { createTestLan, LAN_LAPTOP_ADDRESS as SERVER, runIpCommands } from "../netboot/lan.ts";
-import { findCgroup2Mount } from "../runner/needs.ts";
+import {
+  createTestLan,
+  LAN_LAPTOP_ADDRESS as SERVER,
+  type NamespacePrefix,
+  runIpCommands,
+  type TestLan,
+} from "../netboot/lan.ts";
+import { findCgroup2Mount, isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
 
 setDefaultTimeout(120_000);
 
+const NEEDS = ["network namespaces", "cgroup v2", "nft", "ping", "setpriv"];
 const [NODE, NODE6, ORIGINAL, VIP, VIP6] = ["192.0.2.31", "2001:db8::31", "192.0.2.11", "192.0.2.100", "2001:db8::100"];
 const SERVER6 = "2001:db8::2";
 /** This cgroup stands in for system.slice, which belongs to the machine that runs the tests. */
 const SLICE = `corium-test-${process.pid}`;
 const slice = `${findCgroup2Mount()}/${SLICE}`;
 
-const lan = await createTestLan();
-const [node, original] = [await lan.addHost(NODE), await lan.addHost(ORIGINAL)];
-const [pod, macvlanPod] = [await lan.addHost("192.0.2.250"), await lan.addHost("192.0.2.251")];
-const service = ["sh", "-ec", `echo 0 >${slice}/cgroup.procs; exec "$@"`, "sh", ...node];
+let lan: TestLan;
+let node: NamespacePrefix, original: NamespacePrefix, pod: NamespacePrefix, macvlanPod: NamespacePrefix;
 const pidOf = (enter: readonly string[]) => enter.at(-1)?.split("/")[2];
 
 const TARGETS = [
@@ -31,7 +36,11 @@ const IPV4_TARGETS = TARGETS.slice(0, -1);
 const STUB_RESOLVER = "tcp 127.0.0.53 53";
 
 beforeAll(async () => {
+  if (!NEEDS.every(isPrerequisiteMet)) return;
   mkdirSync(slice);
+  lan = await createTestLan();
+  [node, original] = [await lan.addHost(NODE), await lan.addHost(ORIGINAL)];
+  [pod, macvlanPod] = [await lan.addHost("192.0.2.250"), await lan.addHost("192.0.2.251")];
   for (const enter of [pod, macvlanPod]) await runIpCommands(enter, ["link delete eth0"]);
   await runProgramOrThrow([...node, "sysctl", "net.ipv4.ip_forward=1"]);
   await runIpCommands(node, [
@@ -57,6 +66,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
+  if (!NEEDS.every(isPrerequisiteMet)) return;
   await lan.close();
   rmdirSync(slice);
 });
@@ -72,11 +82,11 @@ const probeAll = () =>
     ...[VIP, VIP6, NODE, NODE6].map(answersPing),
   ]);
 
-test("without the rules, pods reach everything and can take an address", async () => {
+testNeeding(NEEDS, "without the rules, pods reach everything and can take an address", async () => {
   expect(await probeAll()).toEqual([[...TARGETS, STUB_RESOLVER], IPV4_TARGETS, IPV4_TARGETS, true, true, true, true]);
 });
 
-test("the rules load, also a second time", async () => {
+testNeeding(NEEDS, "the rules load, also a second time", async () => {
   const rules = renderRehearsalRules({
     interfaces: ["host0"],
     ownAddresses: [NODE, NODE6],
@@ -88,18 +98,19 @@ test("the rules load, also a second time", async () => {
   for (const enter of [node, lan.laptop]) await runIpCommands(enter, ["neighbor flush all"]);
 });
 
-test("no pod reaches anything outside or takes an address, whichever network it is on", async () => {
+testNeeding(NEEDS, "no pod reaches anything outside or takes an address, whichever network it is on", async () => {
   expect(await probeAll()).toEqual([[], [], [], false, false, true, true]);
 });
 
-test("the node's services reach DNS, and as root the registries, but never the original", async () => {
+testNeeding(NEEDS, "the node's services reach DNS, and as root the registries, but never the original", async () => {
+  const service = ["sh", "-ec", `echo 0 >${slice}/cgroup.procs; exec "$@"`, "sh", ...node];
   const apiServer = [...service, "setpriv", "--reuid=601", "--inh-caps=+dac_override", "--ambient-caps=+dac_override"];
   expect(
     await Promise.all([findReachable(service, [...TARGETS, STUB_RESOLVER]), findReachable(apiServer, TARGETS)]),
   ).toEqual([[...listTargets("tcp", SERVER, [53, 443, 5000]), STUB_RESOLVER], [`tcp ${SERVER} 53`]]);
 });
 
-test("pods and the node reach each other, and the node responds to anyone but the original", async () => {
+testNeeding(NEEDS, "pods and the node reach each other, and the node responds to anyone but the original", async () => {
   const ownPorts = [`tcp ${NODE} 6443`, `tcp ${NODE6} 6443`];
   expect(
     await Promise.all([
