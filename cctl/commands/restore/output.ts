@@ -8,6 +8,13 @@ import type { Survivor } from "./survey.ts";
 export const formatAge = (ms: number): string =>
   ms < 0 ? "ahead of this machine's clock" : `${formatShortDuration(ms / 1000)} ago`;
 
+/** A finding has its hint on a second line. */
+export const formatWarnings = (warnings: readonly string[]): readonly string[] =>
+  formatPlanSection(
+    "warnings",
+    warnings.map((warning) => warning.replaceAll(/\n\s*/g, "; ")),
+  );
+
 export function formatRestorePlan(
   label: string,
   plan: RestoreAnswer,
@@ -27,10 +34,7 @@ export function formatRestorePlan(
     ...formatPlanSection("kept", plan.kept),
     ...formatPlanSection("volume data", volumeLines),
     ...formatPlanSection("power off first", toShutDown),
-    ...formatPlanSection(
-      "warnings",
-      plan.warnings.map((warning) => warning.replaceAll(/\n\s*/g, "; ")),
-    ),
+    ...formatWarnings(plan.warnings),
     "",
   ].join("\n");
 }

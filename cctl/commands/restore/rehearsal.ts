@@ -10,7 +10,7 @@ import { escapeControlChars, formatShortDuration } from "../../output/printable.
 import { printIfText } from "../../shell/print-response.ts";
 import { readClusterRecords } from "../../store/cluster-record.ts";
 import { sharesMachines } from "../../store/cluster-select.ts";
-import { formatAge } from "./output.ts";
+import { formatAge, formatWarnings } from "./output.ts";
 import { waitForRestoredWorkload } from "./wait.ts";
 
 /** A machine that was wiped has a new fingerprint, but its cluster still expects it, so its addresses count too. */
@@ -46,7 +46,7 @@ export function formatRehearsalPlan(
     ...formatPlanSection("volume data", volumeLines),
     ...formatPlanSection("blocked", rehearsal?.blocked ?? []),
     ...formatPlanSection("the node itself may still reach", rehearsal?.reachable ?? []),
-    ...formatPlanSection("warnings", warnings),
+    ...formatWarnings(warnings),
     "",
   ].join("\n");
 }
@@ -86,7 +86,7 @@ export async function concludeRehearsal(
       ...items.flatMap((item) => (item.action === "empty" ? formatVolumeRestoreItem(item) : [])),
       ...stranded.map((pod) => `${pod}: a further replica that cannot be scheduled on this one machine`),
     ]),
-    ...formatPlanSection("warnings", warnings),
+    ...formatWarnings(warnings),
     `The machine holds the cluster's keys and data. To end the rehearsal: cctl reset ${client.name} --destroy-cluster`,
   ];
   (context.output === "text" ? context.io.out : context.io.err)(`${lines.join("\n")}\n`);
