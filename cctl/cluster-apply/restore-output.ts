@@ -1,6 +1,6 @@
 /** Formats what the plan and the result of `cctl cluster apply` say about backups. */
 import { toBackupClusterId } from "../../lib/archive/names.ts";
-import { formatAge } from "../commands/restore/output.ts";
+import { formatAge, formatWarnings } from "../commands/restore/output.ts";
 import type { ChangeRecord } from "../engine/record.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -27,7 +27,7 @@ export function formatRestore(plan: ClusterPlan): readonly string[] {
       ...(preview.ok ? preview.value.lost : []),
     ]),
     ...formatPlanSection("old controllers that must be powered off", toCheck),
-    ...formatPlanSection("warnings", listRestoreWarnings(plan, restore)),
+    ...formatWarnings(listRestoreWarnings(plan, restore)),
   ];
 }
 
@@ -52,7 +52,7 @@ function listRestoreWarnings({ cluster, request, machines }: ClusterPlan, restor
       withoutQuorum === true,
       `${hostname} had no etcd quorum when it made the backup, so earlier changes may be missing too`,
     ),
-    ...(preview.ok ? preview.value.warnings.map((warning) => warning.replaceAll(/\n\s*/g, "; ")) : []),
+    ...(preview.ok ? preview.value.warnings : []),
     ...when(
       !hasCopies && predecessors !== undefined,
       "the backup's document has backup.volumes and the file does not, so the copies of the volumes are NOT restored",

@@ -83,7 +83,7 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
       ),
       ...when(
         !isInService,
-        "the backed-up cluster's controllers fence themselves (stop k0s) once they can reach this machine: after a test restore, reset this machine before it leaves its isolated network",
+        "the backed-up cluster's controllers fence themselves (stop k0s) once they can reach this machine; to test a restore, use --rehearse instead",
       ),
       ...findings.map(formatFinding),
     ],

@@ -7,12 +7,11 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { CONTAINER_LAB_GATEWAY_ADDRESS as GATEWAY } from "../../sandbox/container/network.ts";
 import { runProgramOrThrow } from "../../sandbox/container/process.ts";
-import { type SeaweedFs, startSeaweedFs } from "../s3/seaweedfs.ts";
-import { issueTestCertificate, presentChain } from "../support/certificate-chain.ts";
-import { TEST_S3_CREDENTIALS } from "../support/s3-server.ts";
+import type { SeaweedFs } from "../s3/seaweedfs.ts";
 import { runCctlOrThrow } from "./cluster-file/run.ts";
 import { describeRealLife } from "./cluster-life/describe-life.ts";
 import type { LifeSite } from "./cluster-life/site.ts";
+import { downloadNewestBackup, prepareBackupBlock, startBucket } from "./dead-site/bucket.ts";
 import { eventually } from "./harness/eventually.ts";
 import { WORKLOAD_IMAGE } from "./harness/workload.ts";
 
@@ -105,17 +104,8 @@ describeRealLife("a rehearsal beside the original", (step) => {
     site.file.machines = [{ name: "c1", number: 11, role: "controller+worker" }];
     await site.bootAndClaim(site.file.machines);
     await runNft(site, renderCapture("original", site.node("c1").mac));
-    store = await startSeaweedFs(presentChain(await issueTestCertificate("store", { hosts: ["localhost"] })));
-    await store.request("/shop", { method: "PUT" });
-    const { id: accessKeyId, secret: secretAccessKey } = TEST_S3_CREDENTIALS;
-    const backup = {
-      enabled: true,
-      recipients: [(await operator.must(["backup", "key"])).trim()],
-      schedule: "yearly",
-      path: "/var/corium/backups",
-      s3: { endpoint: `http://${GATEWAY}:${store.httpPort}`, bucket: "shop", accessKeyId, secretAccessKey },
-      volumes: {},
-    };
+    store = await startBucket();
+    const backup = await prepareBackupBlock(operator, store.httpPort);
     const manifests = [{ name: "shop", files: [{ name: "shop.yaml", content: MANIFEST }] }];
     site.file.blocks = {
       all: { cluster: { name: "demo", endpoint: ORIGINAL }, volumes: {}, backup },
@@ -125,8 +115,7 @@ describeRealLife("a rehearsal beside the original", (step) => {
     await waitForCalls(site, "c1");
     expect(await runNft(site, "list table bridge original")).toContain(`${GATEWAY} . ${MAIL_PORT}`);
     await runCctlOrThrow(operator, ["backup", "run", "c1"]);
-    const [, file = ""] = [...(await readBucket())].find(([key]) => key.endsWith(".tar.age")) ?? [];
-    await Bun.write(join(operator.directory, "shop.age"), file);
+    await downloadNewestBackup(store, join(operator.directory, "shop.age"));
   });
 
   step("brings the data back on a spare machine", async (site) => {

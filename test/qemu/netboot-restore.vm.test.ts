@@ -89,7 +89,8 @@ machines:
 
 step("one command restores it, although the power fails after the backup has been uploaded", async () => {
   const { machine, applying } = await bootAndApply("netboot-restore-new", "--restore", "--powered-off", "mill-1");
-  await machine.console.expect(/restore the data of the volumes/, 2 * BOOT_TIMEOUT_MS);
+  await machine.console.expect(/provisioning \(slot A\)/, 2 * BOOT_TIMEOUT_MS);
+  await run(machine, "until [ -e /run/corium/restore/k0s.json ]; do sleep 0.2; done");
   await machine.reset();
   const { exitCode, output } = await applying;
   expect([exitCode, output]).toEqual([0, expect.stringContaining("mill-1: restored the cluster from corium-mill-1-")]);
