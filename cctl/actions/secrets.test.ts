@@ -164,7 +164,9 @@ describe("apply", () => {
     expect((await runCctl(host, argv, { answers: ["n"] })).status).toBe(1);
     expect(node && listReceivedRequests(node)).not.toContain("POST /v1/config");
     const result = await runCctl(host, argv, { answers: ["y"] });
-    expect(result.out).toBe("secrets stored: vrrp, b; the node now continues with them\n");
+    expect(result.out).toMatch(
+      /^will send these secrets to node1 \(\S+\): vrrp, b\nsecrets stored: vrrp, b; the node now continues with them\n$/,
+    );
     expect(node && bodies(node, "/v1/config")).toEqual([{ secrets: { vrrp: "harbour1", b: "harbour1" } }]);
   });
 

@@ -11,7 +11,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
  * calls another program without declaring it therefore fails on its author's machine too.
  */
 const BASE_PROGRAMS = `
-  awk base64 basename bash cat chmod cksum cmp comm cp cut date dd diff dirname echo env expr false find flock git grep
+  awk base64 basename bash cat chmod cksum cmp comm cp cut date dd diff dirname du echo env expr false find flock git grep
   gzip head id ln ls mkdir mkfifo mktemp mv od openssl printf readlink realpath rm rmdir script sed seq sh sha256sum sleep
   sort stat stty sync tail tar tee timeout touch tr true truncate uname uniq wc xargs yes`
   .trim()
