@@ -15,13 +15,14 @@ import type { ErrorBody } from "../../api/wire.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { formatTooLarge } from "../../lib/core/size.ts";
 import { type NodeConnectOptions, type NodeHttpRequest, lockedNodeError } from "../../lib/client/connection.ts";
-import { SILENCE_LIMIT_MS } from "../../lib/client/liveness.ts";
+import { PROBE_TIMEOUT_MS, SILENCE_LIMIT_MS } from "../../lib/client/liveness.ts";
 import { streamHttpResponseBody } from "../../lib/client/stream-response.ts";
 import type { ClientContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { createRevocationSyncHook } from "./send-revocations.ts";
 import { fillNodeNameInResponse, fillNodeNameInJsonLine, fillNodeNamePlaceholders } from "./insert-node-name.ts";
 import { type PinnedNode, formatNodeNameAndAddress, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
+import type { NodeAnswer } from "../../api/node.ts";
 
 export const connectTimeoutMs = 10_000;
 /** This timeout is long because an apply responds only after k0s is back up or the old files are restored. */
@@ -119,6 +120,7 @@ export async function createNodeClient(
   ): Promise<Result<ApiResponse<Json>, AppError>> => {
     const caughtUp = await catchUp(request.path);
     if (!caughtUp.ok) return caughtUp;
+    const sentAtMs = context.clock.monotonicMs();
     const opened = await context.openConnection({
       address: target.value.address,
       label,
@@ -131,6 +133,14 @@ export async function createNodeClient(
         context.notify(
           `${escapeControlChars(label)} is not responding; waiting up to ${SILENCE_LIMIT_MS / 60_000} min for it`,
         ),
+      async hasRebooted() {
+        const ageMs = context.clock.monotonicMs() - sentAtMs;
+        const status = await call<NodeAnswer>(
+          { method: "GET", path: "/v1/node", idleTimeoutMs: PROBE_TIMEOUT_MS },
+          signal,
+        );
+        return status.ok ? status.value.json.health.uptimeSeconds * 1000 < ageMs : undefined;
+      },
     });
     if (!opened.ok)
       return err(opened.error.code === "locked" ? lockedNodeError(label, name) : withAddressChangeHint(opened.error));

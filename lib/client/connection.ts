@@ -39,6 +39,8 @@ export interface NodeConnectOptions {
   readonly signal?: AbortSignal;
   /** Is called while a request waits for a node that neither sends data nor accepts a new connection. */
   readonly onSilence?: () => void;
+  /** Tells whether a node that was silent has rebooted since the request was sent, or returns undefined if unknown. */
+  readonly hasRebooted?: () => Promise<boolean | undefined>;
 }
 
 export interface NodeConnection {
@@ -154,11 +156,12 @@ async function callWhileNodeIsAlive(
   );
   // A short idle timeout reveals a silent node as quickly as probes would.
   if (call.idleTimeoutMs <= 2 * PROBE_TIMEOUT_MS) return response;
-  const isGone = await waitUntilNodeIsGone({
+  const gone = await waitUntilNodeIsGone({
     sleep: (ms) => delay(ms, undefined, { signal }).catch(() => undefined),
     signal,
     countReceivedBytes: () => socket.bytesRead,
     onSilence: options.onSilence,
+    hasRebooted: options.hasRebooted,
     async probe() {
       const opened = await openNodeConnection({
         ...options,
@@ -170,8 +173,9 @@ async function callWhileNodeIsAlive(
       return opened.ok;
     },
   });
-  if (!isGone) return response;
+  if (gone === undefined) return response;
   socket.destroy();
+  if (gone === "rebooted") return fail("unreachable", `${where} rebooted before it responded`);
   return fail("unreachable", `${where} has not responded for ${SILENCE_LIMIT_MS / 60_000} min`, {
     hint: "check the node's power and network",
   });

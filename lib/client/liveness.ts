@@ -18,11 +18,16 @@ export interface LivenessWatch {
   /** Returns true if the node accepts a new connection. */
   readonly probe: () => Promise<boolean>;
   readonly onSilence: (() => void) | undefined;
+  /** Is called when a silent node is back. Returns undefined if the node cannot tell yet. */
+  readonly hasRebooted: (() => Promise<boolean | undefined>) | undefined;
 }
 
-/** Probes a node while a request receives nothing. Returns true once the node counts as gone, or false if aborted. */
-export async function waitUntilNodeIsGone(watch: LivenessWatch): Promise<boolean> {
-  const { sleep, signal, countReceivedBytes, probe, onSilence } = watch;
+/**
+ * Probes a node while a request receives nothing. Returns why no response can come any more, or undefined if aborted.
+ */
+export async function waitUntilNodeIsGone(watch: LivenessWatch): Promise<"silent" | "rebooted" | undefined> {
+  const { sleep, signal, countReceivedBytes, probe, onSilence, hasRebooted } = watch;
+  let mayHaveRebooted = false;
   for (let silentMs = 0; silentMs < SILENCE_LIMIT_MS;) {
     const before = countReceivedBytes();
     const hasReceived = (): boolean => countReceivedBytes() > before;
@@ -31,9 +36,13 @@ export async function waitUntilNodeIsGone(watch: LivenessWatch): Promise<boolean
     const probeTime = sleep(PROBE_TIMEOUT_MS);
     const isAlive = signal.aborted || hasReceived() || (await probe()) || hasReceived();
     if (!isAlive) await probeTime;
-    if (signal.aborted) return false;
+    if (signal.aborted) return undefined;
     silentMs = isAlive ? 0 : silentMs + PROBE_INTERVAL_MS + PROBE_TIMEOUT_MS;
     if (!isAlive) onSilence?.();
+    // A port forward keeps the old connection open, although the node has forgotten it.
+    const isRebooted: boolean | undefined = !isAlive ? undefined : mayHaveRebooted && (await hasRebooted?.());
+    if (isRebooted === true && !signal.aborted) return "rebooted";
+    mayHaveRebooted = isRebooted === undefined;
   }
-  return true;
+  return "silent";
 }
