@@ -21,7 +21,9 @@ export async function runVolumeTaskOnNode(context: CctlContext, client: NodeClie
   const started = await client.post("/v1/volume-backup", { task });
   if (!started.ok) return explainMissingRoute(client, started.error);
   const show = createProgressLine(context);
-  const onPoll = (): void => show(task === "backup" ? "copying the volumes" : "reading and verifying all copies");
+  const activity = task === "backup" ? "copying the volumes" : "reading and verifying all copies";
+  const onPoll = (isResponding: boolean): void =>
+    show(isResponding ? activity : `waiting for ${client.label} to respond again`);
   return waitForTask(context, client, { task, id: started.value.json.id, onPoll }).finally(() => show(undefined));
 }
 
@@ -38,17 +40,19 @@ export async function backUpVolumesIfScheduled(
 async function waitForTask(
   context: CctlContext,
   client: NodeClient,
-  { task, id, onPoll }: { readonly task: Task; readonly id: string; readonly onPoll: () => void },
+  { task, id, onPoll }: { readonly task: Task; readonly id: string; readonly onPoll: (isResponding: boolean) => void },
 ): TaskResult {
   const { clock, io } = context;
   const hint = `see \`cctl volume list ${client.name}\` and \`cctl events ${client.name}\``;
   let respondedAtMs = clock.monotonicMs();
   let hasWaitedForExit = false;
+  let isResponding = true;
   while (!io.signal.aborted) {
-    onPoll();
+    onPoll(isResponding);
     const sentAtMs = clock.monotonicMs();
     const response = await client.get("/v1/volume-backup");
     if (io.signal.aborted) break;
+    isResponding = response.ok;
     if (response.ok) {
       respondedAtMs = clock.monotonicMs();
       const status = response.value.json;
@@ -72,5 +76,8 @@ async function waitForTask(
     const pauseMs = choosePauseMs(clock.monotonicMs() - sentAtMs, reconnectIntervalMs, MAX_NODE_POLL_INTERVAL_MS);
     await clock.sleep(pauseMs, io.signal);
   }
-  return fail("interrupted", `stopped watching; the volume ${task} continues on the node`, { hint });
+  const outlook = isResponding
+    ? "continues on the node"
+    : "may have been interrupted, because the node does not respond";
+  return fail("interrupted", `stopped watching; the volume ${task} ${outlook}`, { hint });
 }

@@ -23,7 +23,12 @@ export function formatVolumeTable({ volumes, missing = [] }: VolumeBackupStatus,
   if (volumes.length + missing.length === 0) return "no volumes\n";
   const rows = volumes.map((volume) => formatCells(volume, nowMs));
   rows.push(...missing.map(({ name }) => [name, "-", "-", "-", "directory missing"]));
-  return formatAlignedTable(["VOLUME", "LAST GOOD COPY", "SIZE", "CONSISTENCY", "LAST RUN"], rows);
+  const warningLines = volumes.flatMap(({ name, warnings = [] }) =>
+    warnings.map((warning) => `${escapeControlChars(`warning: ${name}: ${warning}`)}\n`),
+  );
+  return (
+    formatAlignedTable(["VOLUME", "LAST GOOD COPY", "SIZE", "CONSISTENCY", "LAST RUN"], rows) + warningLines.join("")
+  );
 }
 
 export function formatVolumeList(status: VolumeBackupAnswer, nowMs: number): string {
@@ -46,7 +51,6 @@ export function formatVolumeList(status: VolumeBackupAnswer, nowMs: number): str
       ({ name, stagingProblem }) =>
         stagingProblem && `${name}: its pods waited for the upload, because it could not be staged: ${stagingProblem}`,
     ),
-    ...volumes.flatMap(({ name, warnings = [] }) => warnings.map((warning) => `warning: ${name}: ${warning}`)),
   ];
   const table = volumes.length === 0 && problem !== undefined ? "" : formatVolumeTable(status, nowMs);
   return table + notes.map((note) => (note ? `${escapeControlChars(note)}\n` : "")).join("");
