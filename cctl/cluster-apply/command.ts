@@ -40,7 +40,7 @@ export const clusterApplyCommand: CctlCommand = {
   example: "cctl cluster apply -f cluster.yaml --dry-run",
   flags: [
     requiredClusterFileFlag,
-    { name: "dry-run", help: "Claim the machines and show the plan, without applying it" },
+    { name: "dry-run", help: "Claim the machines (with a new CA, if you have none) and only show the plan" },
     { name: "netboot", value: "IMAGE", help: "Boot the machines over the network from this PXE directory" },
     { name: "interface", value: "NAME", help: "Serve the network boot on this interface only" },
     pcr7ConsentFlag,

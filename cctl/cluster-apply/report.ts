@@ -1,6 +1,6 @@
 /** Prints the end of `cctl cluster apply`. With JSON or YAML output that is one object, whatever the outcome. */
 import { getMachineEndpoint } from "../../config/cluster/model.ts";
-import type { AppError } from "../../lib/core/app-error.ts";
+import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { cctlExitCodes } from "../cli/context.ts";
 import { createNodeClient } from "../client/client.ts";
@@ -26,7 +26,9 @@ export interface ApplyResult {
 
 export async function reportRun(session: ApplySession, result: Known<ApplyResult>): Promise<Known<number>> {
   const { context, cluster, changes, plans } = session;
-  const hint = changes.isEmpty() ? undefined : "fix the cause, then run the same command again to continue";
+  // A failed add-on comes with its own way forward, and running the command again does not retry it.
+  const canContinue = !changes.isEmpty() && !result.ok && !hasErrorCode(result.error, "chart-failed");
+  const hint = canContinue ? "fix the cause, then run the same command again to continue" : undefined;
   const error = result.ok ? undefined : withChangeRecord(result.error, changes, hint);
   if (context.output !== "text") {
     const plan = plans.at(-1);
