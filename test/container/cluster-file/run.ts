@@ -33,9 +33,13 @@ function createTranscript(argv: readonly string[]) {
   };
 }
 
-export function startCctl({ launch, directory }: TestCctlUser, argv: readonly string[]): CctlRun {
+export function startCctl(
+  { launch, directory }: TestCctlUser,
+  argv: readonly string[],
+  timeoutMs = RUN_TIMEOUT_MS,
+): CctlRun {
   const transcript = createTranscript(argv);
-  const options = { cwd: directory, env: launch.env, timeout: RUN_TIMEOUT_MS };
+  const options = { cwd: directory, env: launch.env, timeout: timeoutMs };
   const child = Bun.spawn([...launch.command, ...argv], { ...options, stdin: "ignore", stderr: "pipe" });
   const reading = [child.stdout, child.stderr].map(async (stream) => {
     for await (const bytes of stream) transcript.append(bytes);
@@ -59,6 +63,7 @@ export async function runCctlOnTerminal(
   { launch, directory }: TestCctlUser,
   argv: readonly string[],
   replies: readonly PromptReply[],
+  timeoutMs = RUN_TIMEOUT_MS,
 ): Promise<{ readonly exitCode: number; readonly output: string; readonly unused: readonly PromptReply[] }> {
   const transcript = createTranscript(argv);
   const unused = [...replies];
@@ -67,7 +72,7 @@ export async function runCctlOnTerminal(
   const child = Bun.spawn([...launch.command, ...argv], {
     cwd: directory,
     env: { ...launch.env, TERM: "xterm" },
-    timeout: RUN_TIMEOUT_MS,
+    timeout: timeoutMs,
     terminal: {
       cols: 200,
       data: (terminal, bytes) => {
