@@ -6,6 +6,10 @@ set -e
 PATH=/usr/sbin:/usr/bin
 # shellcheck disable=SC1091 # This file sets tunnel_address, installation and simulator_speed.
 . /run/container/settings
+# shellcheck disable=SC2034 # The boot script reads the root hash, which is made up without dm-verity.
+slot=A roothash=$(printf %064d 0)
+# shellcheck disable=SC1091 # A test's boot loader writes this file, with the slot that it has chosen.
+[ ! -e /run/container/slot ] || . /run/container/slot
 
 # replace_file PATH TEXT shows the node a different value without changing the value on the host.
 replace_file() {
@@ -21,7 +25,7 @@ hide_host_hardware() {
     [ ! -d "$directory" ] || mount -t tmpfs -o ro none "$directory"
   done
   replace_file /proc/mdstat "Personalities : "
-  replace_file /proc/cmdline "corium.mode=disk corium.slot=A console=console"
+  replace_file /proc/cmdline "corium.mode=disk corium.slot=$slot console=console"
 }
 
 # The kubelet refuses to start unless it finds or can set these values, and it opens the kernel log.
@@ -64,9 +68,7 @@ configure_network() {
 run_boot_script() (
   set +e
   . /run/container/boot-script
-  bb='' rootmnt='' kept_list=/run/container/kept mode=disk slot=A
-  # Without dm-verity there is no root hash.
-  roothash=$(printf %064d 0)
+  bb='' rootmnt='' kept_list=/run/container/kept mode=disk
   cp() { command cp --remove-destination "$@"; }
   sync() { :; }
   modprobe() { :; }
@@ -96,5 +98,6 @@ if [ -e /run/images.tar ]; then
 fi
 
 mount --make-rshared /
+# In a container, systemd takes its own arguments for the kernel's.
 # shellcheck disable=SC2086 # The list of arguments is split into words on purpose.
-exec /usr/lib/systemd/systemd $systemd_arguments "systemd.setenv=K0S_SIM_SPEED=${simulator_speed:-1}"
+exec /usr/lib/systemd/systemd $systemd_arguments "corium.slot=$slot" "systemd.setenv=K0S_SIM_SPEED=${simulator_speed:-1}"

@@ -1,7 +1,7 @@
 /** One node as a system container: the root image's contents under systemd-nspawn, with directories for its two partitions. */
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
 import { attachSerial, type SerialSession } from "../qemu/serial.ts";
@@ -84,8 +84,11 @@ export interface ContainerNodeOptions {
   readonly isDetached: boolean;
 }
 
-function prepareDirectory({ directory, number, simulatorSpeed = 1, traits }: ContainerNodeOptions): void {
+function prepareDirectory({ directory, number, root, simulatorSpeed = 1, traits }: ContainerNodeOptions): void {
   for (const name of ["var/lib/corium", "state", "boot"]) mkdirSync(join(directory, name), { recursive: true });
+  // A test's boot loader can point this link at another release.
+  rmSync(join(directory, "root"), { force: true });
+  symlinkSync(root, join(directory, "root"));
   const boot = join(directory, "boot");
   copyFileSync(join(import.meta.dir, "init.sh"), join(boot, "init"));
   copyFileSync(join(import.meta.dir, "../../iso/initramfs/scripts/corium"), join(boot, "boot-script"));
@@ -112,12 +115,12 @@ function writePortsFile(directory: string, ports: readonly NodePort[], hasCarrie
 }
 
 function nspawnArguments(
-  { directory, number, root, images }: ContainerNodeOptions,
+  { directory, number, images }: ContainerNodeOptions,
   ports: readonly NodePort[],
 ): readonly string[] {
   const escaped = (path: string): string => path.replaceAll(/[\\:]/g, "\\$&");
   return [
-    `--directory=${root}`,
+    `--directory=${directory}/root`,
     "--read-only",
     `--machine=node${number}`,
     "--hostname=localhost",

@@ -82,6 +82,7 @@ while [ "$status" = "$reboot_status" ]; do
   remove_cgroups
   create_cgroups
   unplug
+  [ ! -e "$node/boot-loader" ] || "$node/boot-loader"
   # The time namespace starts the node's uptime at zero. The PID namespace makes every process of the node exit with
   # this one process. The private /run keeps the state of systemd-nspawn off the host. The mount of var.img ends with the
   # namespace, so a killed test leaves no loop device behind.

@@ -29,8 +29,9 @@ const RELEASE_VM_TESTS = [
 /** These files must pass before a release. docs/development/testing.md says which feature each one covers. */
 export const RELEASE_TEST_PATHS: readonly string[] = [
   ...RELEASE_VM_TESTS.map((name) => `test/qemu/${name}.vm.test.ts`),
-  // This file first builds the last release, which takes too long for the system tier.
+  // These files first build other releases, which takes too long for the system tier.
   "test/container/released.container.test.ts",
+  "test/container/rolling-upgrade.container.test.ts",
 ];
 
 /** Returns the tiers of the cases that run for this file. */

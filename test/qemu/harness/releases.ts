@@ -62,11 +62,12 @@ export const NEXT_K0S_MINOR_EDITS = [
   ["test/qemu/k0s-sim/simulator.ts", "v1.36.", "v1.37."],
 ] as const;
 
-export async function buildTestRelease(
+/** Runs `iso/build.ts` in a modified copy of this source tree, and returns the directory with its output. */
+export async function runBuildOfEditedSource(
   directory: string,
   version: string,
   changes: TestReleaseChanges,
-): Promise<TestReleaseBundle> {
+): Promise<string> {
   const [source, added, out] = ["source", "added", "out"].map((name) => join(directory, version, name)) as [
     string,
     string,
@@ -88,7 +89,7 @@ export async function buildTestRelease(
     mkdirSync(dirname(join(added, path)), { recursive: true, mode: 0o755 });
     writeFileSync(join(added, path), content, { mode: content.indexOf("#!") === 0 ? 0o755 : 0o644 });
   }
-  const options = [...TEST_IMAGE_OPTIONS, "--version", version, "--add", added, "--out", out];
+  const options = ["--version", version, "--add", added, "--out", out];
   await runHostTool([
     "env",
     `SOURCE_DATE_EPOCH=${getBuildEpochSeconds()}`,
@@ -98,7 +99,16 @@ export async function buildTestRelease(
     ...(changes.buildOptions ?? []),
   ]);
   rmSync(source, { recursive: true });
-  const { iso } = locateImageFiles(out);
+  return out;
+}
+
+export async function buildTestRelease(
+  directory: string,
+  version: string,
+  changes: TestReleaseChanges,
+): Promise<TestReleaseBundle> {
+  const buildOptions = [...TEST_IMAGE_OPTIONS, ...(changes.buildOptions ?? [])];
+  const { iso } = locateImageFiles(await runBuildOfEditedSource(directory, version, { ...changes, buildOptions }));
   rmSync(iso);
   const path = iso.replace(/iso$/, "raucb");
   return { path, release: JSON.parse(readFileSync(`${path}.json`, "utf8")) as ReleaseMetadata };
