@@ -50,5 +50,10 @@ export interface AutomaticAnswer {
   readonly available?: ReleaseAnswer & { readonly url: string };
   /** The newest release in the index, present only if the node will not upgrade to it automatically. */
   readonly withheld?: { readonly version: string; readonly reason: string };
+  /**
+   * The release to install next on the way to the newest one, present only if it needs an operator's consent. Use `url`
+   * as for `available`.
+   */
+  readonly nextStep?: ReleaseAnswer & { readonly url: string };
   readonly postponed?: Omit<UpgradePostponement, "since"> & { readonly since?: string };
 }

@@ -4,9 +4,10 @@
  */
 import { afterAll, expect, test } from "bun:test";
 import { verify } from "node:crypto";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { IndexedRelease } from "../lib/bundle/index-model.ts";
 import { createReleaseSigningKey, sampleListedRelease } from "../test/support/releases.ts";
 import { writeSignedReleaseIndex } from "./publish.ts";
 
@@ -70,4 +71,49 @@ test("adds the certificates beside the fields that earlier releases verify, and 
   expect(added).toEqual({ certificates: [ours.certificate.trim(), other.certificate.trim()] });
   const signedBytes = Buffer.from(`corium index\n${JSON.stringify(index)}`);
   expect(verify("sha256", signedBytes, ours.certificate, Buffer.from(signature, "base64"))).toBe(true);
+});
+
+const withK0s = (version: string, minor: number): IndexedRelease =>
+  sampleListedRelease(version, { k0sVersion: `v1.${minor}.0+k0s.0` });
+
+function writeBundles(...releases: readonly IndexedRelease[]): string {
+  const directory = mkdtempSync(join(root, "site-"));
+  for (const { file, ...release } of releases) {
+    for (const name of [file, `${file}.pieces`]) writeFileSync(join(directory, name), name);
+    writeFileSync(join(directory, `${file}.json`), JSON.stringify(release));
+  }
+  return directory;
+}
+
+test("each release carries on the newest bundle of every earlier minor version, in the index format of 0.1.0", () => {
+  const releases = [withK0s("1.0.0", 36), withK0s("1.1.0", 37), withK0s("1.1.1", 37), withK0s("1.2.0", 38)];
+  const last = releases.slice(1).reduce(
+    (previous, release) => {
+      const directory = writeBundles(release);
+      expect(writeSignedReleaseIndex([directory, ...signed, "--previous", previous], 0)).not.toContain("warning");
+      return directory;
+    },
+    writeBundles(...releases.slice(0, 1)),
+  );
+  const kept = releases.filter(({ version }) => version !== "1.1.0");
+  expect(JSON.parse(readFileSync(join(last, "index.json"), "utf8"))).toHaveProperty("index", {
+    format: 1,
+    issuedAt: "1970-01-01T00:00:00.000Z",
+    expiresAt: "1970-01-31T00:00:00.000Z",
+    releases: kept,
+  });
+  const files = kept.flatMap(({ file }) => [file, `${file}.json`, `${file}.pieces`]);
+  expect(readdirSync(last).toSorted()).toEqual([...files, "index.json"]);
+  expect(readFileSync(join(last, "corium-1.0.0-amd64.raucb"), "utf8")).toBe("corium-1.0.0-amd64.raucb");
+});
+
+test("--previous is refused if none of its bundles is for the same nodes", () => {
+  const previous = writeBundles(sampleListedRelease("1.0.0", { compatible: "corium-development-amd64" }));
+  const args = [writeBundles(withK0s("1.1.0", 37)), ...signed, "--previous", previous];
+  expect(() => writeSignedReleaseIndex(args, 0)).toThrow("has no bundle of the same architecture");
+});
+
+test("warns about a missing minor version, and names it", () => {
+  const output = writeSignedReleaseIndex([writeBundles(withK0s("1.0.0", 36), withK0s("1.2.0", 38)), ...signed], 0);
+  expect(output).toMatch(/\nwarning: a release is missing on the way to 1\.2\.0: .* with k0s v1\.37 first\n$/);
 });

@@ -3,7 +3,7 @@
  * `upgrades.source`.
  */
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { constants, copyFileSync, existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import {
@@ -13,11 +13,13 @@ import {
   MAX_RELEASE_INDEX_BYTES,
 } from "../lib/bundle/index-model.ts";
 import { signReleaseIndex } from "../lib/bundle/index-signature.ts";
+import { isSameImageKind, listNeededSteps, planUpgradePath } from "../lib/bundle/index-steps.ts";
 import { releaseSchema } from "../lib/bundle/model.ts";
+import { formatErrorOnOneLine } from "../lib/core/app-error.ts";
 import { parseJson } from "../lib/core/json.ts";
 import { BuildError } from "./build/run.ts";
 
-const USAGE = "usage: ./dev publish DIR [--days 30] [--signing-key FILE --signing-cert FILE]";
+const USAGE = "usage: ./dev publish DIR [--days 30] [--previous DIR] [--signing-key FILE --signing-cert FILE]";
 const DEVELOPMENT_KEYS = join(import.meta.dir, "../out/signing");
 export const MAX_INDEX_DAYS = 366;
 
@@ -26,7 +28,7 @@ function read(path: string, hint: string): string {
   return readFileSync(path, "utf8");
 }
 
-function listBundles(directory: string): readonly IndexedRelease[] {
+export function listBundles(directory: string): readonly IndexedRelease[] {
   if (!existsSync(directory)) throw new BuildError(`${directory}: no such directory`);
   const files = readdirSync(directory).filter((name) => name.endsWith(".raucb"));
   return files.toSorted().map((file) => {
@@ -39,6 +41,36 @@ function listBundles(directory: string): readonly IndexedRelease[] {
     if (!release.success) throw new BuildError(`${path}.json is not a valid release description`);
     return { ...release.data, file };
   });
+}
+
+/** Returns the bundles in `previous` that older nodes need as steps on their way to the releases in `own`. */
+function selectEarlierSteps(previous: string, own: readonly IndexedRelease[]): readonly IndexedRelease[] {
+  const fitting = listBundles(previous).filter((earlier) => own.some((release) => isSameImageKind(release, earlier)));
+  if (fitting.length === 0) {
+    throw new BuildError(
+      `--previous ${previous} has no bundle of the same architecture, variant and kind of build; pass the directory of the last release`,
+    );
+  }
+  const earlier = fitting.filter(({ file }) => own.every((release) => release.file !== file));
+  return listNeededSteps([...own, ...earlier]).filter((release) => earlier.includes(release));
+}
+
+/** The bundle gets its name last, so that an interrupted copy is never listed. */
+function copyBundle(file: string, from: string, to: string): void {
+  const copy = (name: string, target = name): void =>
+    copyFileSync(join(from, name), join(to, target), constants.COPYFILE_FICLONE);
+  for (const name of [`${file}.json`, `${file}.pieces`]) if (existsSync(join(from, name))) copy(name);
+  copy(file, `${file}.partial`);
+  renameSync(join(to, `${file}.partial`), join(to, file));
+}
+
+/** A gap is only a warning, because it must stay possible to withdraw a release. */
+function describeGaps(releases: readonly IndexedRelease[]): readonly string[] {
+  const gaps = listNeededSteps(releases).flatMap((start) => {
+    const fitting = releases.filter((release) => isSameImageKind(release, start));
+    return planUpgradePath(fitting, [start]).gap ?? [];
+  });
+  return [...new Set(gaps.map((gap) => `warning: ${formatErrorOnOneLine(gap)}\n`))];
 }
 
 /**
@@ -61,7 +93,7 @@ function readSigner(keyFile: string, certificateFile: string): { readonly key: s
 
 function readArguments(args: readonly string[]) {
   const text = { type: "string" } as const;
-  const options = { days: { ...text, default: "30" }, "signing-key": text, "signing-cert": text };
+  const options = { days: { ...text, default: "30" }, previous: text, "signing-key": text, "signing-cert": text };
   try {
     return parseArgs({ args: [...args], options, allowPositionals: true });
   } catch {
@@ -87,7 +119,10 @@ export function writeSignedReleaseIndex(args: readonly string[], nowMs: number):
   const days = /^\d+$/.test(values.days) ? Number(values.days) : 0;
   if (days < 1 || days > MAX_INDEX_DAYS)
     throw new BuildError(`--days must be between 1 and ${MAX_INDEX_DAYS}, got '${values.days}'`);
-  const releases = listBundles(directory);
+  const own = listBundles(directory);
+  const { previous } = values;
+  const earlier = previous === undefined ? [] : selectEarlierSteps(previous, own);
+  const releases = [...earlier, ...own];
   // Nodes on release 0.1.0 do not know variants, and would pick any of them.
   const variants = [...new Set(releases.map(({ variant }) => variant ?? "stock"))];
   if (variants.length > 1)
@@ -103,11 +138,12 @@ export function writeSignedReleaseIndex(args: readonly string[], nowMs: number):
       `the index would be ${Buffer.byteLength(text)} bytes and exceed the ${MAX_RELEASE_INDEX_BYTES} bytes that a node accepts; remove some bundles`,
     );
   }
+  if (previous !== undefined) for (const { file } of earlier) copyBundle(file, previous, directory);
   const path = join(directory, RELEASE_INDEX_FILE);
   writeFileSync(`${path}.partial`, text);
   renameSync(`${path}.partial`, path);
   const listed = releases.map(({ file, k0sVersion }) => `  ${file}, k0s ${k0sVersion}\n`).join("");
-  return `${path} is valid until ${expiresAt} and lists\n${listed === "" ? "  no releases\n" : listed}`;
+  return `${path} is valid until ${expiresAt} and lists\n${listed === "" ? "  no releases\n" : listed}${describeGaps(releases).join("")}`;
 }
 
 if (import.meta.main) {

@@ -11,6 +11,7 @@ import {
   onUpgradeRetryWait,
 } from "../../test/support/auto-upgrade-node.ts";
 import { plainColorizer } from "./printable.ts";
+import { formatAutoUpgradeRows } from "./auto-upgrade.ts";
 import { formatNodeStatus } from "./status.ts";
 
 test("the status shows the last index, the available and withheld releases, and why the upgrade is postponed", async () => {
@@ -48,4 +49,16 @@ test("the status shows the last index, the available and withheld releases, and 
     'corium_upgrade_withheld{version="2.0.0"} 1',
     'corium_upgrade_postponed{reason="stage"} 1',
   ]);
+});
+
+test("a node that is several minor versions behind names the next step in its status and its event", async () => {
+  const releases = [37, 38, 39].map((minor) => sampleListedRelease(`1.${minor}.0`, { k0sVersion: `v1.${minor}.0+k0s.0` }));
+  const node = createAutoUpgradeNode(autoUpgradeDocument("automatic: download"), releases);
+  await runAutoUpgrade(node.automatic);
+  expect(formatAutoUpgradeRows(node.report(), plainColorizer).slice(1)).toEqual([
+    ["", "held back: k0s v1.39.0+k0s.0 is more than one minor version ahead of v1.36.3+k0s.2"],
+    ["", "next step: 1.37.0, k0s v1.37.0+k0s.0, https://releases.example.net/corium/corium-1.37.0-amd64.raucb"],
+  ]);
+  expect(node.events("upgrade-withheld")).toEqual([expect.stringContaining("the next step is release 1.37.0")]);
+  expect(node.slots.stagedUrls).toEqual([]);
 });

@@ -10,22 +10,23 @@ const MODE_LABELS = {
 
 const formatTime = (at: string): string => escapeControlChars(at.replace(/\.\d+Z$/, "Z"));
 
+const formatRelease = ({ version, k0sVersion, url }: NonNullable<AutomaticAnswer["available"]>): string =>
+  escapeControlChars(`${version}, k0s ${k0sVersion}, ${url}`);
+
 export function formatAutoUpgradeRows(
   automatic: AutomaticAnswer | undefined,
   paint: Colorizer,
 ): [label: string, text: string][] {
   if (automatic === undefined) return [];
-  const { duty, index, available, withheld, postponed } = automatic;
+  const { duty, index, available, withheld, nextStep, postponed } = automatic;
   const indexText =
     index === undefined
       ? "no index fetched yet"
       : `index fetched ${formatTime(index.fetchedAt)}, expires ${formatTime(index.expiresAt)}`;
   const lines: string[] = [];
-  if (available !== undefined) {
-    const { version, k0sVersion, url } = available;
-    lines.push(escapeControlChars(`available: ${version}, k0s ${k0sVersion}, ${url}`));
-  }
+  if (available !== undefined) lines.push(`available: ${formatRelease(available)}`);
   if (withheld !== undefined) lines.push(escapeControlChars(`held back: ${withheld.reason}`));
+  if (nextStep !== undefined) lines.push(`next step: ${formatRelease(nextStep)}`);
   if (postponed !== undefined) {
     const { message, since, retryAt } = postponed;
     const when = [since && ` since ${formatTime(since)}`, retryAt && `, next attempt ${formatTime(retryAt)}`].join("");

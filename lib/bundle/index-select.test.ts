@@ -4,7 +4,7 @@ import { gt, gte } from "semver";
 import { sampleListedRelease } from "../../test/support/releases.ts";
 import { testSeed } from "../../test/support/seed.ts";
 import type { IndexedRelease } from "./index-model.ts";
-import { selectUpgradeRelease } from "./index-select.ts";
+import { findNextManualStep, selectUpgradeRelease } from "./index-select.ts";
 
 const SEEDED = { seed: testSeed(20), numRuns: 300 };
 
@@ -80,4 +80,10 @@ test("a release that is too far ahead is reported along with the intermediate re
       reason: "release 2.0.0 can only be installed over 1.3.0 or later, but this node runs 1.0.0",
     },
   });
+});
+
+test("the next step is not a release that has failed on the node", () => {
+  const listed = ["1.1.0", "1.1.1"].map((name) => sampleListedRelease(name, { k0sVersion: "v1.37.0+k0s.0" }));
+  const failed = [{ version: "1.1.1", reason: "k0s loops" }];
+  expect(findNextManualStep(listed, { running: sampleListedRelease("1.0.0"), failed })?.version).toBe("1.1.0");
 });

@@ -1,6 +1,7 @@
 /** Selects the release from an index that a node upgrades to automatically. */
-import { compareBuild, gt, valid } from "semver";
+import { compareBuild, gt } from "semver";
 import type { IndexedRelease } from "./index-model.ts";
+import { compareK0sVersions, isSameImageKind, planUpgradePath } from "./index-steps.ts";
 import { checkUpgradeAllowed } from "./upgrade-rules.ts";
 import type { InstalledRelease } from "./model.ts";
 
@@ -16,9 +17,6 @@ export interface ReleaseSelection {
   readonly withheld?: { readonly version: string; readonly reason: string };
 }
 
-export const compareK0sVersions = (a: string, b: string): number =>
-  valid(a) && valid(b) ? compareBuild(a, b) : a.localeCompare(b);
-
 /**
  * Lists the releases for this machine that are newer than the running one, newest first. The order does not depend on
  * that of the index.
@@ -28,10 +26,7 @@ export function listNewerReleases(
   running: InstalledRelease,
 ): readonly IndexedRelease[] {
   return listed
-    .filter(
-      ({ architecture, compatible }) => architecture === running.architecture && compatible === running.compatible,
-    )
-    .filter(({ variant, version }) => variant === running.variant && gt(version, running.version))
+    .filter((release) => isSameImageKind(release, running) && gt(release.version, running.version))
     .toSorted(
       (a, b) =>
         compareBuild(b.version, a.version) ||
@@ -59,4 +54,20 @@ export function selectUpgradeRelease(
     withheld ??= { version, reason: checked.error.message };
   }
   return withheld === undefined ? {} : { withheld };
+}
+
+/**
+ * Returns the release that an operator must install next on the way to the newest one. Returns undefined if there is
+ * none, or if the node takes it without consent.
+ */
+export function findNextManualStep(
+  listed: readonly IndexedRelease[],
+  state: NodeReleaseState,
+): IndexedRelease | undefined {
+  const { running, failed } = state;
+  const usable = listNewerReleases(listed, running).filter(({ version }) =>
+    failed.every((one) => one.version !== version),
+  );
+  const next = planUpgradePath(usable, [running]).steps[0]?.bundles[0];
+  return next && selectUpgradeRelease([next], state).release === undefined ? next : undefined;
 }

@@ -15,6 +15,7 @@ Builds every file of a release, for amd64 and arm64, into one directory.
   --signing-cert FILE   the key's certificate, followed by any intermediate CAs
   --keyring FILE        make the image also trust these certificates
   --k0s FILE            use a local copy of the locked k0s instead of downloading it; repeat it for each architecture
+  --previous DIR        the last release's files; the bundles that older nodes need as steps are copied from there
   --rehearsal           build a development version, with any k0s or the simulator; the default key is out/signing
   --arch amd64|arm64    rehearse only this architecture
   --out DIR             write to this directory, which must be empty or missing (default: out/release)
@@ -25,6 +26,7 @@ export interface ReleaseOptions {
   readonly key: string | undefined;
   readonly certificate: string | undefined;
   readonly out: string | undefined;
+  readonly previous: string | undefined;
   /** The options for iso/build.ts, for each architecture to build. */
   readonly imageArgs: ReadonlyMap<Architecture, readonly string[]>;
 }
@@ -59,7 +61,7 @@ export function parseReleaseOptions(args: readonly string[]): ReleaseOptions | u
       throw new BuildError(`--k0s ${file}: this file is for ${architecture}, but --arch is ${arch}`);
   }
   const imageArgs = new Map(architectures.map((architecture) => [architecture, argsFor(architecture)]));
-  return { isRehearsal: rehearsal, key, certificate, out, imageArgs };
+  return { isRehearsal: rehearsal, key, certificate, out, previous: values.previous, imageArgs };
 }
 
 /** Finds out which architecture each `--k0s` file is for. */
@@ -92,6 +94,7 @@ function parseOrThrow(args: readonly string[]) {
     "signing-cert": text,
     keyring: text,
     out: text,
+    previous: text,
   };
   try {
     return parseArgs({ args: [...args], options }).values;

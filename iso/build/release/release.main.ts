@@ -1,7 +1,7 @@
 /** Implements `./dev release`. docs/development/releasing.md lists the files that it builds. */
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { MAX_INDEX_DAYS, writeSignedReleaseIndex } from "../../publish.ts";
+import { MAX_INDEX_DAYS, listBundles, writeSignedReleaseIndex } from "../../publish.ts";
 import { BUILD_UMASK, BuildError, logBuildProgress, runBuildTool } from "../run.ts";
 import { type BundleSigningKeyPair, resolveUpgradeBundleSigning } from "../signing.ts";
 import { chownToSudoUser } from "../sudo-user.ts";
@@ -20,9 +20,10 @@ function runScript(script: string, args: readonly string[]): void {
   if (!success) throw new BuildError(`${script} failed; nothing was released`);
 }
 
-function writeIndex(directory: string, { key, certificate }: BundleSigningKeyPair): void {
+function writeIndex(directory: string, { key, certificate }: BundleSigningKeyPair, previous?: string): string {
   const flags = [`--days=${MAX_INDEX_DAYS}`, `--signing-key=${key}`, `--signing-cert=${certificate}`];
-  writeSignedReleaseIndex([directory, ...flags], Date.now());
+  if (previous !== undefined) flags.push(`--previous=${previous}`);
+  return writeSignedReleaseIndex([directory, ...flags], Date.now());
 }
 
 /** Writes the files of one architecture to `files`, and returns their version. */
@@ -60,7 +61,7 @@ function buildFiles(options: ReleaseOptions, signer: BundleSigningKeyPair, files
     renameSync(join(packages, name), join(files, versioned));
   }
   copyFileSync(join(repository, "CHANGELOG.md"), join(files, "CHANGELOG.md"));
-  writeIndex(files, signer);
+  process.stdout.write(writeIndex(files, signer, options.previous).replace(`${files}/`, ""));
   writeSignedChecksums(files, signer);
   return version;
 }
@@ -75,6 +76,10 @@ function release(options: ReleaseOptions): void {
   if (signer === undefined) throw new Error("the options allow no release without a signer");
   if (isRelease && runBuildTool(["git", "status", "--porcelain"], { cwd: repository }) !== "")
     throw new BuildError("the checkout has uncommitted changes, so nobody could reproduce this release");
+  if (options.previous !== undefined && listBundles(options.previous).length === 0)
+    throw new BuildError(`--previous ${options.previous} has no bundles; pass the directory of the last release`);
+  if (isRelease && options.previous === undefined)
+    logBuildProgress("warning: without --previous, the index has no steps for nodes that run older releases");
   mkdirSync(dirname(out), { recursive: true });
   process.umask(BUILD_UMASK);
   // The files appear together and at the end, so that a failed run leaves nothing that looks like a release.

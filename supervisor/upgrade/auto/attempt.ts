@@ -3,7 +3,7 @@
  * document allows.
  */
 import { type IndexedRelease, buildReleaseDownloadUrl } from "../../../lib/bundle/index-model.ts";
-import { selectUpgradeRelease } from "../../../lib/bundle/index-select.ts";
+import { findNextManualStep, selectUpgradeRelease } from "../../../lib/bundle/index-select.ts";
 import type { Document } from "../../../config/document.ts";
 import { getAutoUpgradeAction } from "../../../config/auto-upgrade-action.ts";
 import type { PostponedFor } from "../../../api/auto-upgrade.ts";
@@ -56,8 +56,9 @@ export async function attemptAutoUpgrade(
     return { outcome: postponedUpgradeFailure(index.error.code === "source" ? "source" : "index", index.error) };
   const status = await upgrades.status();
   if (!status.ok) return { outcome: postponedUpgradeFailure("stage", status.error) };
-  const choice = selectUpgradeRelease(index.value.releases, { running, failed: status.value.failed });
-  emitReleaseChoiceEvents(ports, choice);
+  const releaseState = { running, failed: status.value.failed };
+  const choice = selectUpgradeRelease(index.value.releases, releaseState);
+  emitReleaseChoiceEvents(ports, choice, findNextManualStep(index.value.releases, releaseState));
   const { release } = choice;
   const duty = getAutoUpgradeAction(context.document.upgrades);
   if (release === undefined || duty === "look") return { outcome: ok("done") };

@@ -18,14 +18,15 @@ function saveWithEvents({ host, state }: EventPorts, change: AutoUpgradeRecord, 
   });
 }
 
-export function emitReleaseChoiceEvents(ports: EventPorts, { release, withheld }: ReleaseSelection): void {
+export function emitReleaseChoiceEvents(ports: EventPorts, { release, withheld }: ReleaseSelection, nextStep: IndexedRelease | undefined): void {
   const events: NewEvent[] = [];
   if (release !== undefined) {
     const message = `release ${release.version} is available, with k0s ${release.k0sVersion}`;
     events.push({ kind: "upgrade-available", severity: "info", message });
   }
   if (withheld !== undefined) {
-    const message = `the node does not take ${withheld.version} by itself: ${withheld.reason}`;
+    const next = nextStep && `; the next step is release ${nextStep.version}, with k0s ${nextStep.k0sVersion}`;
+    const message = `the node does not take ${withheld.version} by itself: ${withheld.reason}${next ?? ""}`;
     events.push({ kind: "upgrade-withheld", severity: "info", message });
   }
   const { told = [] } = readAutoUpgradeRecord(ports.state);

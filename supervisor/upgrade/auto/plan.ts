@@ -3,7 +3,7 @@
  * workers' Nodes and the Lease, so any controller can continue after an interruption. A worker can write anything to
  * its own Node, so the limits on its lock depend only on the Lease.
  */
-import { compareK0sVersions } from "../../../lib/bundle/index-select.ts";
+import { compareK0sVersions } from "../../../lib/bundle/index-steps.ts";
 import type {
   UpgradeRequestingNode,
   UpgradeRequestUpdate,

@@ -2,8 +2,8 @@
  * Builds the automatic upgrade part of the node status. The release is selected again, because the node may have been
  * upgraded since the index was fetched.
  */
-import { buildReleaseFileUrl } from "../../../lib/bundle/index-model.ts";
-import { selectUpgradeRelease, type NodeReleaseState } from "../../../lib/bundle/index-select.ts";
+import { type IndexedRelease, buildReleaseFileUrl } from "../../../lib/bundle/index-model.ts";
+import { findNextManualStep, selectUpgradeRelease, type NodeReleaseState } from "../../../lib/bundle/index-select.ts";
 import type { Document } from "../../../config/document.ts";
 import { getAutoUpgradeAction } from "../../../config/auto-upgrade-action.ts";
 import type { AutomaticAnswer } from "../../../api/auto-upgrade.ts";
@@ -32,13 +32,15 @@ export function buildAutoUpgradeStatus(
   const index = readCachedReleaseIndex(state, source);
   const isUsable = index !== undefined && standing !== undefined && Date.parse(index.expiresAt) > nowMs;
   const { release, withheld } = isUsable ? selectUpgradeRelease(index.releases, standing) : {};
-  const available = release && { ...toReleaseSummary(release), url: buildReleaseFileUrl(source, release.file) };
+  const nextStep = isUsable ? findNextManualStep(index.releases, standing) : undefined;
+  const withUrl = (one: IndexedRelease) => ({ ...toReleaseSummary(one), url: buildReleaseFileUrl(source, one.file) });
   const postponed = lastPostponement(state, duty === "look" ? undefined : release?.digest, nowMs);
   return {
     duty,
     ...(index && { index: { fetchedAt: index.fetchedAt, issuedAt: index.issuedAt, expiresAt: index.expiresAt } }),
-    ...(available && { available }),
+    ...(release && { available: withUrl(release) }),
     ...(withheld && { withheld }),
+    ...(nextStep && { nextStep: withUrl(nextStep) }),
     ...(postponed && { postponed }),
   };
 }

@@ -3,7 +3,7 @@
  * controllers to do both (grant.ts).
  */
 import type { IndexedRelease } from "../../../lib/bundle/index-model.ts";
-import { compareK0sVersions } from "../../../lib/bundle/index-select.ts";
+import { compareK0sVersions } from "../../../lib/bundle/index-steps.ts";
 import type { UpgradeLockResponse } from "../../../k0s/cluster/model.ts";
 import { postUpgradeLockRequest, readUpgradeLockResponse } from "../../../k0s/cluster/requests.ts";
 import { type AppError, appError } from "../../../lib/core/app-error.ts";
