@@ -22,6 +22,7 @@ export const cctl: CliCommandHandler = async (argv, io) => {
     heartbeatClock: realClock,
     random: realRandom,
     probeApiServer: async (request) => (await import("../lib/client/probe-api-server.ts")).probeApiServer(request),
+    http: async (request) => (await import("../lib/host/http.ts")).realHttp(request),
   });
 };
 

@@ -2,7 +2,7 @@
 import type { ApiServerProbe } from "../../lib/core/api-server-probe.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
-import type { Clock, Files, RandomAccessFileIo, RandomSource } from "../../lib/core/ports.ts";
+import type { Clock, Files, HttpClient, RandomAccessFileIo, RandomSource } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { OpenNodeConnection } from "../../lib/client/connection.ts";
@@ -22,6 +22,7 @@ export interface CctlContext {
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly probeApiServer: ApiServerProbe;
+  readonly http: HttpClient;
   readonly store: CctlStore;
   readonly output: OutputFormat;
   /** True with `--yes`, which answers confirmation prompts in advance. */

@@ -52,7 +52,9 @@ test("the status shows the last index, the available and withheld releases, and 
 });
 
 test("a node that is several minor versions behind names the next step in its status and its event", async () => {
-  const releases = [37, 38, 39].map((minor) => sampleListedRelease(`1.${minor}.0`, { k0sVersion: `v1.${minor}.0+k0s.0` }));
+  const releases = [37, 38, 39].map((minor) =>
+    sampleListedRelease(`1.${minor}.0`, { k0sVersion: `v1.${minor}.0+k0s.0` }),
+  );
   const node = createAutoUpgradeNode(autoUpgradeDocument("automatic: download"), releases);
   await runAutoUpgrade(node.automatic);
   expect(formatAutoUpgradeRows(node.report(), plainColorizer).slice(1)).toEqual([

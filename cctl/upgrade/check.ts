@@ -8,8 +8,14 @@ import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { explainTooOld } from "../client/too-old.ts";
-import { type CheckedUpgradeNode, type UpgradeNode, TRIAL_BOOT_ROUTES, type UpgradeCommandOptions } from "./model.ts";
-import { type BundleSelector, architectureOf } from "./select-bundle.ts";
+import {
+  type CheckedUpgradeNode,
+  type UpgradeNode,
+  TRIAL_BOOT_ROUTES,
+  type UpgradeCommandOptions,
+  architectureOf,
+} from "./model.ts";
+import type { BundleSelector } from "./select-bundle.ts";
 import { uploadUpgradeBundle } from "./upload.ts";
 import {
   upgradeUnreachableTimeoutMs,

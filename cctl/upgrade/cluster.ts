@@ -107,6 +107,12 @@ const callCluster = <T>(
   call: (client: NodeClient) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> => retryWhileClusterRecovers(run, (retry) => callAnyController(run, call, retry));
 
+/** Queries the cluster's state again, and waits for a cluster that is recovering from a reboot. */
+export async function queryUpgradeCluster(run: Run): Promise<Result<UpgradeClusterAnswer, AppError>> {
+  const response = await callCluster(run, (client) => client.get("/v1/upgrade/cluster"));
+  return response.ok ? ok(response.value.json) : response;
+}
+
 /** Takes or renews the upgrade Lease. */
 export const acquireUpgradeLease = (
   run: Run,
@@ -130,9 +136,9 @@ export function waitForVipHolder(run: Run, vip: string): Promise<Result<void, Ap
 
 /** Removes the cordons that upgrades set, including those left by an earlier run. The caller must hold the Lease. */
 export async function removeUpgradeCordons(run: Run, nodes: readonly UpgradeNode[]): Promise<Result<void, AppError>> {
-  const now = await callCluster(run, (client) => client.get("/v1/upgrade/cluster"));
+  const now = await queryUpgradeCluster(run);
   if (!now.ok) return now;
-  for (const { name, label } of nodes.filter((node) => hasUpgradeCordon(now.value.json, node))) {
+  for (const { name, label } of nodes.filter((node) => hasUpgradeCordon(now.value, node))) {
     const uncordoned = await callCluster(run, (client) =>
       client.post("/v1/lifecycle/cordon?undo=true", { node: name }),
     );

@@ -18,11 +18,13 @@ import { readParallelFlag } from "../engine/parallel.ts";
 import { formatUpgradeStatus } from "./output.ts";
 import { fetchUpgradeStatus } from "./check.ts";
 import type { UpgradeCommandOptions } from "./model.ts";
+import { runUpgradeChain } from "./chain.ts";
+import { findReleaseDirectory, isLocalDirectory } from "./release-directory.ts";
 import { runUpgradeRollout } from "./rollout.ts";
 
 const STAGE_FLAGS: readonly FlagSpec[] = [
   { name: "stage-only", help: "Write the release to the other slot without booting it" },
-  { name: "kubernetes", help: "Allow an upgrade to the next minor version of Kubernetes" },
+  { name: "kubernetes", help: "Allow upgrades to the next minor version of Kubernetes" },
   { name: "retry-failed", help: "Allow a release that previously failed on the node" },
   { name: "allow-downgrade", help: "Allow a release that is older than the running one" },
   { name: "change-variant", help: "Allow another image variant than the running one" },
@@ -43,8 +45,8 @@ const TRIAL_FLAGS: readonly FlagSpec[] = [
 export const upgradeCommands: readonly CctlCommand[] = [
   {
     words: ["upgrade"],
-    operands: "[ADDR…] [FILE|URL]",
-    summary: "Upgrade nodes to a .raucb bundle, or to the staged release",
+    operands: "[ADDR…] [FILE|DIR|URL]",
+    summary: "Upgrade nodes to a bundle, a directory's newest release or the staged one",
     example: "cctl upgrade c1 c2 c3 w1 corium-0.2.0-amd64.raucb",
     flags: [
       clusterFileFlag,
@@ -70,8 +72,19 @@ export const upgradeCommands: readonly CctlCommand[] = [
 /** Checks whether an operand is a bundle. No node address or name contains a slash or ends in `.raucb`. */
 const isBundle = (operand: string): boolean => operand.includes("/") || operand.endsWith(".raucb");
 
+/** With `--file`, an operand cannot be a node, so a directory is recognized without a slash too. */
+async function withDirectorySlash(
+  context: CctlContext,
+  { positionals, flags }: ParsedArguments,
+): Promise<readonly string[]> {
+  const [only, ...others] = positionals;
+  if (!flags.has("file") || only === undefined || others.length > 0 || isBundle(only)) return positionals;
+  return (await isLocalDirectory(context, only)) ? [`${only}/`] : positionals;
+}
+
 async function upgrade(context: CctlContext, given: ParsedArguments): Promise<Result<number, AppError>> {
-  const { positionals, flags } = given;
+  const { flags } = given;
+  const positionals = await withDirectorySlash(context, given);
   const usage = "cctl upgrade ADDR… BUNDLE, or cctl upgrade -f CLUSTER-FILE BUNDLE";
   if (flags.get("file")?.endsWith(".raucb") === true)
     return fail("usage", "--file takes a cluster file; give the bundle as the last argument", { hint: usage });
@@ -107,7 +120,13 @@ async function changeRelease(
   selected: SelectedNodes = { nodes: args.positionals },
 ): Promise<Result<number, AppError>> {
   const options = parseUpgradeOptions(args, way);
-  const result = options.ok ? await runUpgradeRollout(context, options.value, selected) : options;
+  if (!options.ok) return options;
+  const { bundle } = options.value;
+  const directory = bundle === undefined ? ok(undefined) : await findReleaseDirectory(context, bundle);
+  if (!directory.ok) return directory;
+  if (directory.value !== undefined)
+    return runUpgradeChain(context, args, { options: options.value, selected, directory: directory.value });
+  const result = await runUpgradeRollout(context, options.value, selected);
   return result.ok ? ok(cctlExitCodes.done) : result;
 }
 
@@ -118,7 +137,8 @@ function parseUpgradeOptions(
   const last = positionals.at(-1) ?? "";
   const bundle = way === "apply" && isBundle(last) ? last : undefined;
   const addresses = bundle === undefined ? positionals : positionals.slice(0, -1);
-  const hint = "usage: cctl upgrade ADDR… FILE|URL; FILE must end in .raucb or contain a slash";
+  const hint =
+    "usage: cctl upgrade ADDR… FILE|DIR|URL; FILE must end in .raucb or contain a slash, and DIR must contain a slash";
   if (way === "apply" && (addresses.length === 0 || addresses.some(isBundle))) {
     return fail("usage", "upgrade expects one or more nodes, followed by at most one bundle", { hint });
   }

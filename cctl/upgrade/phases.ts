@@ -11,7 +11,7 @@ interface NodesPhase<Kind extends string> extends Phase {
 }
 
 export interface OneAtATimePhase extends NodesPhase<"one-at-a-time"> {
-  /** True if batches of workers follow this phase. */
+  /** True if more nodes reboot after this phase. */
   readonly isFollowed: boolean;
 }
 

@@ -85,7 +85,7 @@ const CONFIRMATION_VERBS: Readonly<Record<UpgradeCommandOptions["way"], string>>
   kernelArgs: "Change the kernel arguments of",
 };
 
-const OUTCOME_LABELS: Readonly<Record<NodeUpgradeOutcome, string>> = {
+export const OUTCOME_LABELS: Readonly<Record<NodeUpgradeOutcome, string>> = {
   unchanged: "already up to date",
   untouched: "not changed",
   staged: "release staged; still running the old release",
@@ -98,11 +98,31 @@ const OUTCOME_LABELS: Readonly<Record<NodeUpgradeOutcome, string>> = {
 async function executeRollout(
   context: CctlContext,
   options: UpgradeCommandOptions,
-  { checkIdentities }: SelectedNodes,
+  selected: SelectedNodes,
   progress: RolloutProgress,
 ): Promise<Result<void, AppError>> {
   const selector = options.bundle === undefined ? ok(undefined) : await openBundleSelector(context, options.bundle);
   if (!selector.ok) return selector;
+  return withUpgradeNodes(context, { options, selected, progress }, (rollout, initial) =>
+    planAndUpgrade(rollout, { selectBundle: selector.value, initial }),
+  );
+}
+
+export type UnplannedRollout = Omit<Rollout, "backupNodes">;
+
+/**
+ * Loads the nodes and their cluster, waits for what an interrupted command has left running, and calls `work`. Whatever
+ * its result, the nodes are then uncordoned and the Lease is released. `initial` is each node's status before the wait.
+ */
+export async function withUpgradeNodes<T>(
+  context: CctlContext,
+  {
+    options,
+    progress,
+    selected: { checkIdentities },
+  }: Pick<Rollout, "options" | "progress"> & { readonly selected: SelectedNodes },
+  work: (rollout: UnplannedRollout, initial: readonly UpgradeAnswer[]) => Promise<Result<T, AppError>>,
+): Promise<Result<T, AppError>> {
   const loaded = await loadNodes(context, options.addresses, readUpgradeNode, { isUpgrading: true, checkIdentities });
   if (!loaded.ok) return loaded;
   progress.nodes = loaded.value.nodes;
@@ -122,9 +142,7 @@ async function executeRollout(
   });
   progress.hasHold =
     cluster !== undefined && !options.isDryRun && !options.isStageOnly && hasLeftoverLeaseOrCordon(cluster);
-  const result = waited.ok
-    ? await planAndUpgrade({ run, options, cluster, progress }, { selectBundle: selector.value, initial })
-    : waited;
+  const result = waited.ok ? await work({ run, options, cluster, progress }, initial) : waited;
   if (cluster === undefined || !progress.hasHold) return result;
   const mayBeInTrial = ({ label, releases }: UpgradeNode): boolean =>
     releases.operation !== undefined || ["unknown", "failed"].includes(progress.outcomes.get(label) ?? "");
@@ -159,8 +177,6 @@ async function waitForRunningOperations(
   return ok(undefined);
 }
 
-type UnplannedRollout = Omit<Rollout, "backupNodes">;
-
 async function planAndUpgrade(
   rollout: UnplannedRollout,
   source: { readonly selectBundle: BundleSelector | undefined; readonly initial: readonly UpgradeAnswer[] },
@@ -178,7 +194,8 @@ async function planAndUpgrade(
   const planned = checked.value.filter((one): one is PlannedUpgradeNode => one.plan !== undefined);
   const phases = planUpgradePhases(planned, cluster?.first, options);
   if (phases.length === 0) return ok(undefined);
-  const allowed = options.isStageOnly || options.isClusterIgnored ? ok(undefined) : await checkCluster(rollout, phases);
+  const versions = checkWorkerVersions(rollout, phases);
+  const allowed = versions.ok && !options.isStageOnly ? await checkPhases(run, phases) : versions;
   if (!allowed.ok) return allowed;
 
   const order = phases.flatMap(({ nodes }) => nodes);
@@ -197,15 +214,15 @@ async function planAndUpgrade(
   return executeUpgradePhases({ ...rollout, backupNodes, cluster: options.isStageOnly ? undefined : cluster }, phases);
 }
 
-async function checkCluster(
-  { run, cluster, progress }: UnplannedRollout,
+export function checkWorkerVersions(
+  { options, cluster, progress }: UnplannedRollout,
   phases: readonly UpgradePhase[],
-): Promise<Result<unknown, AppError>> {
+): Result<void, AppError> {
+  if (options.isStageOnly || options.isClusterIgnored) return ok(undefined);
   const controllers = (cluster?.controllers ?? []).map(
     (named) => progress.nodes.find(({ client }) => client === named.client) ?? named,
   );
   const unnamed = (cluster?.first.controlPlane.members.length ?? 0) - controllers.length;
   const workers = phases.flatMap(({ nodes }) => nodes).filter(isWorkerNode);
-  const versions = checkWorkersNotNewer(workers, controllers, unnamed);
-  return versions.ok ? checkPhases(run, phases) : versions;
+  return checkWorkersNotNewer(workers, controllers, unnamed);
 }

@@ -1,10 +1,9 @@
 /** Selects the upgrade bundle for each node, so that one command upgrades a cluster that mixes architectures. */
-import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ARCHITECTURE_NAMES } from "../../lib/core/architecture.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import type { UpgradeNode } from "./model.ts";
+import { type UpgradeNode, architectureOf } from "./model.ts";
 import { type UpgradeBundleFile, readUpgradeBundleFile } from "./upload.ts";
 
 export type UpgradeBundleSource = { readonly url: string } | UpgradeBundleFile;
@@ -12,10 +11,7 @@ export type UpgradeBundleSource = { readonly url: string } | UpgradeBundleFile;
 /** Returns the bundle that a node gets. Each file is read only once. */
 export type BundleSelector = (node: UpgradeNode) => Promise<Result<UpgradeBundleSource, AppError>>;
 
-/** Releases that do not report their architecture exist only for amd64. */
-export const architectureOf = (status: UpgradeAnswer): string => status.architecture ?? "amd64";
-
-const isUrl = (bundle: string): boolean => /^[a-z][a-z0-9+.-]*:\/\//i.test(bundle);
+export const isUrl = (bundle: string): boolean => /^[a-z][a-z0-9+.-]*:\/\//i.test(bundle);
 
 /** Replaces the architecture in a name such as `corium-0.2.0-amd64.raucb`. Any other name is returned unchanged. */
 export function renameBundleFor(bundle: string, architecture: string): string {

@@ -51,22 +51,34 @@ export async function verifyReleaseIndex(
   text: string,
   trust: ReleaseIndexTrust,
 ): Promise<Result<ReleaseIndex, AppError>> {
+  const envelope = parseEnvelope(text);
+  if (!envelope.ok) return envelope;
+  const signed = await verifySignature(envelope.value, trust);
+  const index = signed.ok ? parseIndex(envelope.value) : signed;
+  return index.ok ? checkTimes(index.value, trust) : index;
+}
+
+/** Returns the index without checking its signature or its dates. It is for cctl, which has no keyring. */
+export function parseUnverifiedReleaseIndex(text: string): Result<ReleaseIndex, AppError> {
+  const envelope = parseEnvelope(text);
+  return envelope.ok ? parseIndex(envelope.value) : envelope;
+}
+
+function parseEnvelope(text: string): Result<Envelope, AppError> {
   const envelope = envelopeSchema.safeParse(parseJson(text)).data;
-  if (envelope === undefined) {
-    return fail("index-unsigned", "the file is not a signed release index", {
-      hint: "create an index with ./dev publish",
-    });
-  }
-  const signed = await verifySignature(envelope, trust);
-  if (!signed.ok) return signed;
-  const parsed = releaseIndexSchema.safeParse(envelope.index);
-  if (!parsed.success) {
-    const where = parsed.error.issues[0]?.path.join(".") ?? "";
-    return fail("index-format", `this release cannot parse the field '${where}' of the release index`, {
-      hint: "upgrade manually with cctl upgrade",
-    });
-  }
-  return checkTimes(parsed.data, trust);
+  if (envelope !== undefined) return ok(envelope);
+  return fail("index-unsigned", "the file is not a signed release index", {
+    hint: "create an index with ./dev publish",
+  });
+}
+
+function parseIndex({ index }: Envelope): Result<ReleaseIndex, AppError> {
+  const parsed = releaseIndexSchema.safeParse(index);
+  if (parsed.success) return ok(parsed.data);
+  const where = parsed.error.issues[0]?.path.join(".") ?? "";
+  return fail("index-format", `this release cannot parse the field '${where}' of the release index`, {
+    hint: "upgrade manually with cctl upgrade and a bundle",
+  });
 }
 
 /** Accepts a key that is in the keyring, or whose certificate in the index leads to a CA in the keyring. */

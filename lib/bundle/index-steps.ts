@@ -63,12 +63,16 @@ export function planUpgradePath(listed: readonly IndexedRelease[], nodes: readon
       if (findRefusal(step, from.nodes) !== undefined) continue;
       const steps = [...from.steps, step];
       if (step === newest) return { steps };
-      const upgraded = from.nodes.map((node) => (isBehind(node, step) && findStepBundle(step, node.architecture)) || node);
+      const upgraded = from.nodes.map(
+        (node) => (isBehind(node, step) && findStepBundle(step, node.architecture)) || node,
+      );
       reached.set(step, { steps, nodes: upgraded });
     }
   }
   const furthest = reached.get(candidates.find((step) => reached.has(step))) ?? start;
-  const blocked = candidates.findLast((step) => !reached.has(step) && furthest.nodes.some((node) => isBehind(node, step)));
+  const blocked = candidates.findLast(
+    (step) => !reached.has(step) && furthest.nodes.some((node) => isBehind(node, step)),
+  );
   const cause = findRefusal(blocked ?? newest, furthest.nodes);
   const message = `a release is missing on the way to ${newest.version}`;
   return { steps: furthest.steps, gap: appError(cause?.code ?? "too-old", message, cause && { cause }) };

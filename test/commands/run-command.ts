@@ -10,7 +10,7 @@ import { version } from "../../lib/core/version.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { createSimulatedTime } from "../cluster-model/time.ts";
 import { fakeLargeFiles } from "../support/fake-large-files.ts";
-import { fakeApiServerProbe } from "../support/run-cctl.ts";
+import { fakeApiServerProbe, offlineHttp } from "../support/run-cctl.ts";
 import {
   NODES,
   type Responses,
@@ -145,6 +145,7 @@ export async function runCommand(line: string, scene: Scene = {}): Promise<Comma
     heartbeatClock: { ...clock, sleep: time.sleep },
     random: realRandom,
     probeApiServer: fakeApiServerProbe,
+    http: offlineHttp,
   });
   const status = await time.runUntil(exited, () => sleeperCount > 0);
   const files = readFiles(operator);

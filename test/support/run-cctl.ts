@@ -6,6 +6,8 @@ import { type OpenNodeConnection, openNodeConnection } from "../../lib/client/co
 import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import type { ApiServerProbe } from "../../lib/core/api-server-probe.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { HttpClient } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
 import type { FakeHost } from "./fake-host.ts";
@@ -33,10 +35,14 @@ export interface CctlRunOptions {
   /** Aborting this signal simulates Ctrl-C. */
   readonly signal?: AbortSignal;
   readonly probeApiServer?: ApiServerProbe;
+  readonly http?: HttpClient;
 }
 
 /** Succeeds without any traffic, because the kubeconfigs of tests name addresses that are not ours. */
 export const fakeApiServerProbe: ApiServerProbe = async () => ok(undefined);
+
+/** Fails without any traffic, for the same reason. */
+export const offlineHttp: HttpClient = async () => fail("refused", "connection refused");
 
 export async function runCctl(
   host: Pick<FakeHost, "files" | "clock">,
@@ -87,6 +93,7 @@ export async function runCctl(
     clock: host.clock,
     random: realRandom,
     probeApiServer: options.probeApiServer ?? fakeApiServerProbe,
+    http: options.http ?? offlineHttp,
   });
   return { status, out, err, all };
 }

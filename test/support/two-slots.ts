@@ -12,6 +12,7 @@ import type { StageUpgradeBody, TrialBootBody } from "../../api/upgrade.ts";
 import { derivePartitionUuids } from "../../boot/uuids.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { type BootFacts, nodePaths } from "../../lib/core/paths.ts";
+import type { HttpClient } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { createHistoryEntryRepository } from "../../state/entries.ts";
@@ -98,6 +99,8 @@ export class TwoSlotMachine {
   dies: "power" | "process" = "power";
   freeBytes = 8 * 1024 ** 3;
   backups: BackupDependencies | undefined;
+  /** Responds to the requests for hosts under example.net, such as a release server. */
+  outsideHttp: HttpClient | undefined;
   running = OLD_RELEASE;
   boots = 0;
   readonly #options: TwoSlotMachineOptions;
@@ -113,6 +116,10 @@ export class TwoSlotMachine {
     this.#unit = options.kind === "worker" ? "k0sworker.service" : "k0scontroller.service";
     this.disks = new FakeSlotDisks(OLD_RELEASE, options.isMirrored === true);
     const health = () => this.#health();
+    const ownHttp = createSimulatedNodeHttp(health, () => ({
+      id: this.state.bootId,
+      atMs: computeBootTimeMs(this.host.clock),
+    }));
     this.host = fakeHost({
       freeBytes: () => this.freeBytes,
       files: {
@@ -129,10 +136,7 @@ export class TwoSlotMachine {
         "corium-apid.service": {},
         "var-lib-k0s.mount": {},
       },
-      http: createSimulatedNodeHttp(health, () => ({
-        id: this.state.bootId,
-        atMs: computeBootTimeMs(this.host.clock),
-      })),
+      http: (request) => ((request.url.includes(".example.net/") && this.outsideHttp) || ownHttp)(request),
       onCall: () => this.onCall?.(),
       onWrite: (path, node) => mirrorFileWriteToDisk(this.disks.machine, path, node),
     });

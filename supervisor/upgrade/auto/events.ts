@@ -18,7 +18,11 @@ function saveWithEvents({ host, state }: EventPorts, change: AutoUpgradeRecord, 
   });
 }
 
-export function emitReleaseChoiceEvents(ports: EventPorts, { release, withheld }: ReleaseSelection, nextStep: IndexedRelease | undefined): void {
+export function emitReleaseChoiceEvents(
+  ports: EventPorts,
+  { release, withheld }: ReleaseSelection,
+  nextStep: IndexedRelease | undefined,
+): void {
   const events: NewEvent[] = [];
   if (release !== undefined) {
     const message = `release ${release.version} is available, with k0s ${release.k0sVersion}`;
