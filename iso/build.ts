@@ -75,7 +75,7 @@ const USAGE = `usage: bun iso/build.ts [OPTION…]
 
 /**
  * The oldest release that can be upgraded to this one. Raise it when a release can no longer read all the state that an
- * older one wrote.
+ * older one wrote, or is signed with a key that an older one does not trust.
  */
 const MIN_FROM = "0.1.0-dev";
 

@@ -20,7 +20,8 @@ export interface ReleasePhase extends Phase {
   readonly isBackedUp: boolean;
 }
 
-export const formatHostnames = (nodes: readonly UpgradeNode[]): string => nodes.map(({ status }) => status.hostname).join(", ");
+export const formatHostnames = (nodes: readonly UpgradeNode[]): string =>
+  nodes.map(({ status }) => status.hostname).join(", ");
 
 /** Returns no phase if no node is behind, and fails if the newest release cannot be reached. */
 export function planReleasePhases(

@@ -42,6 +42,12 @@ test("a node that was left behind catches up before the others go on", () => {
   expect(versionsOf(planUpgradePath(listed, [release("1.1.0", 37), OLD]))).toEqual(["1.1.0", "1.2.0"]);
 });
 
+test("in a mixed cluster, a step has a bundle for every architecture", () => {
+  const arm = (version: string, minor: number) => release(version, minor, { architecture: "arm64" });
+  const listed = [release("1.1.0", 37), arm("1.1.0", 37), release("1.1.1", 37), release("1.2.0", 38), arm("1.2.0", 38)];
+  expect(versionsOf(planUpgradePath(listed, [OLD, arm("1.0.0", 36)]))).toEqual(["1.1.0", "1.2.0"]);
+});
+
 test.each([
   ["a minor version", [release("1.3.0", 39), release("1.4.0", 40)], "a release with k0s v1.38 first"],
   ["the release in minFrom", [release("1.3.0", 37, { minFrom: "1.2.0" })], "upgrade to 1.2.0 first"],

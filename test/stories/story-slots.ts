@@ -21,9 +21,9 @@ export function installTwoSlots({ services, state }: StoryNode, kind: "sqlite" |
   const backups = installFakeBackups(machine.host, machine.state);
   backups.free.set("/var/lib/k0s", 0);
   if (kind === "etcd") {
- backups.members.delete("kine-state-backup.db");
- backups.members.set("etcd-snapshot.db", PLAINTEXT_MARKER);
-}
+    backups.members.delete("kine-state-backup.db");
+    backups.members.set("etcd-snapshot.db", PLAINTEXT_MARKER);
+  }
   machine.backups = backups.ports;
   let settled = Promise.resolve();
   const current = async (): Promise<UpgradeService> => (await settled, machine.service());

@@ -8,6 +8,7 @@ import { signReleaseIndex } from "../../lib/bundle/index-signature.ts";
 import { k0sMinorOf } from "../../lib/bundle/model.ts";
 import type { HttpClient } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
+import type { StatusCollectors } from "../../supervisor/status/status.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { DAY_MS, createReleaseSigningKey, sampleReleaseIndex } from "../support/releases.ts";
 import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
@@ -18,7 +19,7 @@ import { type SlotNode, installTwoSlots } from "./story-slots.ts";
 import { createStoryCluster } from "./story-upgrades.ts";
 
 // This timeout only catches hangs.
-setDefaultTimeout(300_000);
+setDefaultTimeout(600_000);
 
 const release = (version: string, minor: number): IndexedRelease => ({
   ...sampleRelease(version, { k0sVersion: `v1.${minor}.0+k0s.0` }),
@@ -35,11 +36,13 @@ const started: StoryNode[] = [];
 afterEach(() => Promise.all(started.splice(0).map((node) => node.close())));
 afterAll(() => rmSync(root, { recursive: true }));
 
-const buildBundle = ({ file: _, ...metadata }: IndexedRelease): Buffer => buildFakeUpgradeBundle(metadata);
 const signIndex = (releases: readonly IndexedRelease[], issuedAtMs = Date.now()): string =>
   signReleaseIndex(sampleReleaseIndex(releases, issuedAtMs), signer.privateKey);
 
-async function startSite<Name extends string>(roles: Readonly<Record<Name, keyof typeof KINDS>>) {
+async function startSite<Name extends string>(
+  roles: Readonly<Record<Name, keyof typeof KINDS>>,
+  collectors: Partial<StatusCollectors> = {},
+) {
   const names = Object.keys(roles) as Name[];
   const operator = fakeHost({ nowMs: Date.now() });
   const directory = mkdtempSync(join(root, "releases-"));
@@ -57,12 +60,12 @@ async function startSite<Name extends string>(roles: Readonly<Record<Name, keyof
     operator.put(join(directory, file), content);
   }
   const publish = (releases: readonly IndexedRelease[]) => operator.put(`${directory}/index.json`, signIndex(releases));
-  for (const one of RELEASES) putBundle(one.file, buildBundle(one));
+  for (const one of RELEASES) putBundle(one.file, buildFakeUpgradeBundle(one));
   publish(RELEASES);
   await cctl("pki init");
   const machines = [];
   for (const name of names) {
-    const [node, role] = [await startStoryNode(), roles[name]];
+    const [node, role] = [await startStoryNode(collectors), roles[name]];
     started.push(node);
     await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name ${name}`);
     const token = role === "worker" ? "join: { tokenFrom: { file: /etc/corium/secrets/token } }" : "";
@@ -192,9 +195,11 @@ test("changes no node in a dry run, or if the steps cannot all be taken", async 
   expect(await refusal("upgrade -f /cluster.yaml DIR")).toContain("in each of these versions, then pass --kubernetes");
   expect(await refusal("upgrade c1 DIR --kubernetes")).toContain("every node of the cluster; not included: w1");
   expect(await refusal(`${UPGRADE} --ignore-cluster`)).toContain("no controller was queried");
+  site.operator.put("releases/index.json", signIndex([]));
+  expect(await refusal("upgrade -f /cluster.yaml releases")).toContain("the index has no bundle");
   expect(await refusal(`${UPGRADE} --stage-only`)).toContain("--stage-only requires one bundle");
 
-  site.putBundle("corium-1.1.1-amd64.raucb", buildBundle(release("1.1.0", 37)));
+  site.putBundle("corium-1.1.1-amd64.raucb", buildFakeUpgradeBundle(release("1.1.0", 37)));
   expect(await refusal(UPGRADE)).toContain("corium-1.1.1-amd64.raucb does not match the release index");
   site.operator.drop(`${site.directory}/corium-1.3.0-amd64.raucb`);
   expect(await refusal(UPGRADE)).toMatch(/were not found; no node was changed\n.*corium-1\.3\.0-amd64\.raucb\n/);
@@ -222,7 +227,7 @@ test("takes the steps from a server whose index has expired, and never shows the
   const site = await startSite({ n1: "single" });
   const releases = STEPS.slice(0, 2);
   const urlOf = (file: string): string => `https://releases.example.net/corium/${file}?token=s3cret`;
-  const files = new Map(releases.map((one) => [urlOf(one.file), buildBundle(one)]));
+  const files = new Map(releases.map((one) => [urlOf(one.file), buildFakeUpgradeBundle(one)]));
   files.set(urlOf("index.json"), Buffer.from(signIndex(releases, Date.now() - 1000 * DAY_MS)));
   const http: HttpClient = async ({ url, take }) => {
     const body = files.get(url);
@@ -239,7 +244,13 @@ test("takes the steps from a server whose index has expired, and never shows the
   expect(result.err).toContain("warning: the release index expired");
   expect(missing.all + result.all).not.toContain("s3cret");
 
-  files.set(urlOf("latest"), buildBundle(release("1.2.1", 38)));
+  files.set(urlOf("latest"), buildFakeUpgradeBundle(release("1.2.1", 38)));
   await upgrade(urlOf("latest").replace(/\?.*/, ""));
   expect(site.versions()).toEqual(["1.2.1"]);
+});
+
+test("starts the next step only when the virtual IP has a holder", async () => {
+  const site = await startSite({ c1: "controller" }, { ha: async () => ({ vip: "192.0.2.100", holder: false }) });
+  expect((await site.cctl(`${UPGRADE} --yes`)).err).toContain("192.0.2.100 has no holder");
+  expect(site.versions()).toEqual(["1.1.1"]);
 });
