@@ -2,6 +2,7 @@
 import type { DiskSnapshot } from "../lib/core/disk.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { DeviceRef } from "../config/document.ts";
+import type { K0sChange } from "../lib/bundle/k0s-change.ts";
 
 /** A disk seen by a live system, with whether Corium can be installed on it and what data would be lost. */
 export interface InstallOffer {
@@ -84,6 +85,8 @@ export interface FirstBootPlan {
   readonly space?: readonly { readonly mountPoint: string; readonly maxFreeBytes: number }[];
   /** The architecture that container images must be built for. Absent on older nodes. */
   readonly architecture?: string;
+  /** Present if a controller that joins has reached its cluster, and brings the next minor version of k0s. */
+  readonly k0s?: K0sChange;
   /** The errors for which the installation or the first boot would refuse the document. */
   readonly problems: readonly Finding[];
   /** Findings about this machine that would not stop it. */

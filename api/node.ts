@@ -173,6 +173,8 @@ export interface NodeAnswer {
     readonly error?: readonly string[];
     /** The MAC addresses of the machine's network interfaces. */
     readonly macAddresses: readonly string[];
+    /** The k0s version that the machine will run. Absent in older releases. */
+    readonly k0sVersion?: string;
   };
   /** Present if `POST /v1/restore/prepare` has made the first boot restore a backup, until another one is restored. */
   readonly restore?: AwaitedRestore;

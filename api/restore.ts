@@ -1,6 +1,7 @@
 /** API types for restoring a backup. */
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { VolumeKeysBody, VolumeRestoreScope } from "./volume-restore.ts";
+import type { K0sChange } from "../lib/bundle/k0s-change.ts";
 
 /** The response of `PUT /v1/restore/backup`, which uploads a backup to restore. */
 export interface UploadAnswer {
@@ -51,6 +52,8 @@ export interface RestoreAnswer {
   /** The node's hostname after the restore. */
   readonly hostname: string;
   readonly backup: { readonly at: string; readonly hostname: string; readonly cluster: string };
+  /** Present if the node's k0s is not the backup's. Older nodes omit it. */
+  readonly k0s?: K0sChange;
   readonly lost: readonly string[];
   readonly kept: readonly string[];
   readonly warnings: readonly string[];
@@ -113,7 +116,7 @@ export interface PrepareRestoreBody {
   };
 }
 
-export type PrepareRestoreAnswer = Pick<RestoreAnswer, "lost" | "warnings" | "former">;
+export type PrepareRestoreAnswer = Pick<RestoreAnswer, "k0s" | "lost" | "warnings" | "former">;
 
 /** The backup that a first boot waits for, or has restored. */
 export interface AwaitedRestore {

@@ -68,6 +68,8 @@ export type StateMetadataKey =
   | "awaited-backup"
   /** Set if the first boot waits for image bundles that are yet to be uploaded (supervisor/first-boot/wait-for-uploads.ts). */
   | "awaits-images"
+  /** The document whose join may change the cluster's Kubernetes minor version (state/k0s-consent.ts). */
+  | "k0s-consent"
   /** The machine whose volumes the first boot restores (state/volume-restore.ts). */
   | "volume-restore"
   /** The PersistentVolumes that are being bound to this node (supervisor/volume-restore/rebind.ts). */

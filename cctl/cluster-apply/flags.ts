@@ -9,6 +9,7 @@ import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { readParallelFlag } from "../engine/parallel.ts";
 import { DEFAULT_ROLLOUT_TIME_LIMIT } from "../engine/model.ts";
 import type { ApplyRequest } from "./model.ts";
+import { VERSION_SKEW_FLAG, readK0sConsent } from "../cli/k0s-consent.ts";
 
 const nameFlag = (name: string, help: string): FlagSpec => ({ name, value: "NAME", help, isRepeatable: true });
 
@@ -21,6 +22,8 @@ export const REQUEST_FLAGS: readonly FlagSpec[] = [
   { name: "backup", value: "BACKUP", help: "Restore this file, or the backup of this name at the destination" },
   nameFlag("powered-off", "With --restore and --yes, confirm that this old controller is off"),
   { name: "grow", help: "Back up a cluster with one controller, then give it the file's virtual IP" },
+  { name: "kubernetes", help: "Allow the next Kubernetes minor version in a restore or a join" },
+  VERSION_SKEW_FLAG,
   { name: "tunnel", help: "Allow adding, changing or removing tunnels on machines in service" },
   { name: "add-storage", help: "Format the file's new disks, arrays and volumes on machines in service" },
   { name: "parallel", value: "N", help: "Change this many workers at a time (default 10; more above 200)" },
@@ -46,7 +49,9 @@ export function readApplyRequest(
   if (!parallel.ok) return parallel;
   const names = checkNames(args, cluster);
   if (!names.ok) return names;
-  const stray = ["backup", "powered-off"].find((flag) => flags.has(flag) && !flags.has("restore"));
+  const stray = ["backup", "powered-off", VERSION_SKEW_FLAG.name].find(
+    (flag) => flags.has(flag) && !flags.has("restore"),
+  );
   if (stray !== undefined) return fail("usage", `--${stray} needs --restore`);
   const skip = readNames(args, "skip");
   const poweredOff = hasYesFlag ? readNames(args, "powered-off") : undefined;
@@ -65,6 +70,7 @@ export function readApplyRequest(
     parallel: parallel.value,
     confirmWithin,
     acknowledgesPatch: flags.has("own-patch"),
+    k0sConsent: readK0sConsent(args),
     restore: flags.has("restore") ? { backup: flags.get("backup"), poweredOff } : undefined,
   });
 }

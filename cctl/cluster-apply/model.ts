@@ -20,6 +20,7 @@ import type { SharedChangePhase } from "../engine/shared-change.ts";
 import type { StrandedVolume } from "../output/stranded-volumes.ts";
 import type { FirstTrust, MachineRecord } from "../store/cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
+import type { K0sChange, K0sConsent } from "../../lib/bundle/k0s-change.ts";
 
 /** What the operator asks for, besides the file. Names are in lower case. */
 export interface ApplyRequest {
@@ -39,6 +40,7 @@ export interface ApplyRequest {
   readonly parallel: number | undefined;
   readonly confirmWithin: string;
   readonly acknowledgesPatch: boolean;
+  readonly k0sConsent?: K0sConsent | undefined;
   /** Present with `--restore`. */
   readonly restore?: RestoreRequest | undefined;
 }
@@ -129,6 +131,8 @@ export interface PlannedMachine extends RenderedMachine {
   readonly move?: MachineMove;
   /** True if the machine has moved, and its pods still use the old address. */
   readonly needsReboot?: boolean;
+  /** How a joining machine's k0s differs from the cluster's. An older release does not report its version. */
+  readonly k0s?: K0sChange | "unreported" | undefined;
   /** The image bundles that the machine lacks, and that cctl uploads. */
   readonly bundles?: readonly BundleFile[];
   /** Present if the machine takes over the volumes of its predecessor. The body holds passwords. */

@@ -30,6 +30,9 @@ import { listStayingControllers } from "./plan/lint.ts";
 import { canDrain } from "./plan/plan.ts";
 import { changesOnlyStorage } from "./plan/storage.ts";
 import { describeEarlierRestore, formatRestore, formatUnusedBackup } from "./restore-output.ts";
+import { KUBERNETES_UPGRADE_NOTE, UNREPORTED_K0S_WARNING } from "../cluster/join-version.ts";
+import { formatK0sChange } from "../output/k0s-change.ts";
+import { upgradesKubernetes } from "./plan/versions.ts";
 
 const SHARED_NAME_NOTE =
   "you already have a cluster of this name, and this plan creates a separate one; to tell them apart, choose another name in cluster.name";
@@ -112,6 +115,7 @@ function formatDeparture(one: Departure, plan: ClusterPlan, paint: Colorizer): r
       ? ["its pods are stopped without a drain, because it is not Ready or no other node can take them"]
       : []),
     ...(inPlace && reset?.plan.keepsClaim !== true ? ["you will need the new claim code from its console"] : []),
+    ...(inPlace ? describeK0s(inPlace) : []),
     ...(inPlace?.isThroughTunnel === true ? [REJOIN_ON_LAN_NOTE] : []),
   ];
   return [
@@ -129,6 +133,13 @@ export function describeTrust(trust: Trust): string {
   return trust.kind === "console" ? "you compared its fingerprint with its console" : describeMediaTrust(trust);
 }
 
+function describeK0s(one: PlannedMachine): readonly string[] {
+  if (one.k0s === "unreported") return [UNREPORTED_K0S_WARNING];
+  // A machine that has its join token has put the change into its own plan.
+  const change = one.answer?.firstBoot?.k0s === undefined ? formatK0sChange(one.k0s) : [];
+  return [...change, ...(upgradesKubernetes(one) ? [KUBERNETES_UPGRADE_NOTE] : [])];
+}
+
 function formatMachine(one: PlannedMachine, plan: ClusterPlan, paint: Colorizer): readonly string[] {
   const { machine, pin, answer, status, secrets } = one;
   const joins = `${machine.name === plan.founder ? (plan.restore ? "restore" : "create") : "join"} the cluster`;
@@ -144,6 +155,7 @@ function formatMachine(one: PlannedMachine, plan: ClusterPlan, paint: Colorizer)
   const details = [
     ...(status.bootstrapped || hardware === "" ? [] : [`machine: ${hardware}`]),
     ...(status.bootstrapped ? [] : [`trusted: ${describeTrust(one.trust)}`]),
+    ...describeK0s(one),
     ...(secretNames === "" ? [] : [`secrets: ${secretNames}`]),
     ...(one.bundles ?? []).map(
       ({ name, path, sizeBytes }) => `image bundle ${name}: ${path} (${formatSize(sizeBytes)})`,

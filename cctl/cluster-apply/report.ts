@@ -81,6 +81,7 @@ function toMachineJson(one: PlannedMachine): object {
     trust: describeTrust(trust),
     action,
     ...(answer === undefined ? {} : { answer }),
+    ...(typeof one.k0s === "object" && { k0s: one.k0s }),
     ...(one.storage && { storage: one.storage.plan }),
     ...(one.bundles && { imageBundles: one.bundles.map(({ name, path }) => ({ name, path })) }),
     ...(volumeRestore && { volumeData: volumeRestore.plan }),

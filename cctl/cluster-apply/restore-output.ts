@@ -6,6 +6,7 @@ import { formatPlanSection } from "../output/plan-section.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { type ClusterPlan, type PlannedRestore, isNamedIn } from "./model.ts";
 import { listBackedUpWorkers } from "./plan/restore.ts";
+import { formatK0sChange } from "../output/k0s-change.ts";
 
 export function formatRestore(plan: ClusterPlan): readonly string[] {
   const { restore } = plan;
@@ -22,6 +23,7 @@ export function formatRestore(plan: ClusterPlan): readonly string[] {
       `  made by ${hostname} of cluster ${toBackupClusterId(cluster.id)} at ${at}, ${formatAge(ageMs)}`,
       "  its checksums are correct; they do not prove who wrote it, so check the node and the time",
     ].map((line) => escapeControlChars(line)),
+    ...formatK0sChange(preview.ok ? preview.value.k0s : undefined, "  "),
     ...formatPlanSection("lost", [
       `every change to the cluster's objects since ${at}`,
       ...(preview.ok ? preview.value.lost : []),
@@ -98,6 +100,7 @@ export const toRestoreJson = (plan: ClusterPlan, restore: PlannedRestore): objec
   at: restore.backup.manifest.at,
   hostname: restore.backup.manifest.hostname,
   clusterID: restore.backup.manifest.cluster.id,
+  ...(restore.preview.ok && restore.preview.value.k0s && { k0s: restore.preview.value.k0s }),
   lost: restore.preview.ok ? restore.preview.value.lost : [],
   oldControllers: restore.oldControllers,
   warnings: listRestoreWarnings(plan, restore),

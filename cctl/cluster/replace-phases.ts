@@ -1,6 +1,6 @@
 /** Executes the phases of `cctl cluster replace`: the old node is removed, and the new one joins. */
 import { isOperationFinished } from "../../api/records.ts";
-import type { ApplyAnswer } from "../../api/wire.ts";
+import type { ApplyAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, appError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, err } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
@@ -20,21 +20,21 @@ import { stripNodeNameFromError } from "../store/pins.ts";
 import { type JoinRole, createJoinToken } from "./join-tokens.ts";
 import { followFirstBoot } from "./join.ts";
 import { passOnRevocations } from "./pass-on-revocations.ts";
+import { backUpControllers } from "./backup-phase.ts";
 
 export interface NewNodePlan {
   readonly role: JoinRole;
-  /** False for a node of an older release, which shows its first boot only as an operation. */
-  readonly reportsSetup: boolean;
+  readonly status: NodeAnswer;
   readonly plan: ApplyAnswer;
 }
 
-interface JoiningNode extends RunNode, NewNodePlan {
-  readonly client: NodeClient;
+interface JoiningNode extends LiveNode, NewNodePlan {
   /** The node's document. */
   readonly text: string;
   readonly secrets: SecretsByName;
   /** The name of the secret from which the document reads its join token. */
   readonly tokenName: string;
+  readonly headers: Readonly<Record<string, string>>;
 }
 
 interface NodesPhase<Kind extends string, N extends RunNode> extends Phase {
@@ -46,6 +46,7 @@ export type ReplacePhase =
   | NodesPhase<"send-revocations", JoiningNode>
   | NodesPhase<"send-recovery-key", JoiningNode>
   | NodesPhase<"remove", MemberNode>
+  | NodesPhase<"backup", LiveNode>
   | NodesPhase<"join", JoiningNode>;
 
 export async function executeReplacement(
@@ -70,6 +71,7 @@ export async function executeReplacement(
     "send-revocations": (_run, { nodes }) => passOnRevocations(run, nodes),
     "send-recovery-key": (_run, { nodes }) => onEach(nodes, sendRecoveryKey),
     remove: (_run, { nodes }) => onEach(nodes, removeMember),
+    backup: backUpControllers,
     async join(_run, { nodes }) {
       const joined = await onEach(nodes, joinNewNode);
       if (joined.ok) return joined;
@@ -104,13 +106,15 @@ async function joinNewNode(
   const before = await listOperations(client);
   if (!before.ok) return before;
   const body = { document: text, secrets: { ...secrets, [tokenName]: token.value } };
-  const sent = await sendFirstDocument(client, body, plan);
+  const sent = await sendFirstDocument(client, body, plan, node.headers);
   if (!sent.ok) {
     if (hasErrorCode(sent.error, "unreachable", "interrupted")) changes.set(node, "document", "may have arrived");
     return sent;
   }
   changes.set(node, "document", "sent");
-  if (node.reportsSetup) return followFirstBoot(context, client, { report: (activity) => report(label, activity) });
+  // A node of an older release shows its first boot only as an operation.
+  if (node.status.setup !== undefined)
+    return followFirstBoot(context, client, { report: (activity) => report(label, activity) });
   report(label, "waiting for its first boot");
   const finishedIds = before.value.filter(({ phase }) => isOperationFinished(phase)).map(({ id }) => id);
   return followBootstrap(context, client, finishedIds);

@@ -27,6 +27,10 @@ import { type ConfigRolloutNode, CONFIG_ROLLOUT_FLAGS, readRolloutNode } from ".
 import { loadNodes } from "../engine/load.ts";
 import { printProgress } from "../engine/progress.ts";
 import { runChange } from "../shell/change.ts";
+import { countMinorSteps } from "../../lib/bundle/k0s-change.ts";
+import { JOIN_KUBERNETES_FLAG, readK0sConsent, toK0sConsentHeader } from "../cli/k0s-consent.ts";
+import { formatK0sChange } from "../output/k0s-change.ts";
+import { KUBERNETES_UPGRADE_NOTE, UNREPORTED_K0S_WARNING, checkJoinVersion } from "./join-version.ts";
 
 export const clusterReplaceCommand: CctlCommand = {
   words: ["cluster", "replace"],
@@ -46,6 +50,7 @@ export const clusterReplaceCommand: CctlCommand = {
       isRepeatable: true,
     },
     secretFlagSpec,
+    JOIN_KUBERNETES_FLAG,
     ...CONFIG_ROLLOUT_FLAGS,
   ],
   run: replaceNode,
@@ -58,19 +63,21 @@ interface Replacement {
   readonly firstBoot: NewNodePlan["plan"]["firstBoot"];
   readonly phases: readonly ReplacePhase[];
   readonly hasPeers: boolean;
+  /** The plan's lines about the new node's k0s version. */
+  readonly k0sLines: readonly string[];
 }
 
 async function replaceNode(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const planned = await planReplacement(context, args);
   if (!planned.ok) return planned;
-  const { old, client, controllers, firstBoot, phases, hasPeers } = planned.value;
+  const { old, client, controllers, firstBoot, phases, hasPeers, k0sLines } = planned.value;
   const steps = [
     ...phases.flatMap((phase) => phase.steps),
     ...(hasPeers ? ["update the unicast peers on all controllers (a separate plan follows)"] : []),
   ];
   const usesDisks = firstBoot !== undefined && (firstBoot.disks.length > 0 || firstBoot.dataLocations !== undefined);
   const disks = usesDisks ? formatFirstBootPlan(firstBoot, context.paint) : [];
-  const text = `plan\n${[...steps.map((step) => escapeControlChars(step)), ...disks].map((line) => `  ${line}\n`).join("")}`;
+  const text = `plan\n${[...steps.map((step) => escapeControlChars(step)), ...k0sLines, ...disks].map((line) => `  ${line}\n`).join("")}`;
   return runChange(context, args, {
     text,
     data: { steps, status: "planned" },
@@ -122,6 +129,16 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   const newNode = await checkNewNode(client.value, document.value, tokenName, secrets.value);
   if (!newNode.ok) return newNode;
   const { role } = newNode.value;
+  const consent = readK0sConsent(args);
+  const k0s = checkJoinVersion({
+    ...newNode.value,
+    controllers: members.value.nodes,
+    hasConsent: consent !== undefined,
+    consentHint: "pass --kubernetes to confirm",
+  });
+  if (!k0s.ok)
+    return fail(k0s.error.code, `${client.value.label} cannot join; nothing was changed`, { cause: k0s.error });
+  const isUpgrade = role === "controller" && typeof k0s.value === "object" && countMinorSteps(k0s.value) > 0;
   const removalPlan = await via.client.post("/v1/lifecycle/remove-node?dryRun=true", { node: old });
   if (!removalPlan.ok) return removalPlan;
   const { isMember, hasNode, controllers, silent = [] } = removalPlan.value.json;
@@ -161,6 +178,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
     text: document.value.text,
     secrets: secrets.value,
     tokenName,
+    headers: toK0sConsentHeader(consent),
   };
   const phases: readonly ReplacePhase[] = [
     // These go first, so that the old node stays in the cluster if the new one refuses them.
@@ -177,6 +195,12 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
       ],
     },
     {
+      kind: "backup",
+      stops: [],
+      nodes: isUpgrade ? [via] : [],
+      steps: isUpgrade ? [`back up ${via.label} to the current directory`] : [],
+    },
+    {
       kind: "join",
       stops: [],
       nodes: [joining],
@@ -184,7 +208,11 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
     },
   ];
   const { firstBoot } = newNode.value.plan;
-  return ok({ old, client: client.value, controllers: members.value.nodes, firstBoot, phases, hasPeers });
+  const k0sLines =
+    k0s.value === "unreported"
+      ? [UNREPORTED_K0S_WARNING]
+      : [...formatK0sChange(k0s.value), ...(isUpgrade ? [KUBERNETES_UPGRADE_NOTE] : [])];
+  return ok({ old, client: client.value, controllers: members.value.nodes, firstBoot, phases, hasPeers, k0sLines });
 }
 
 /** Checks that the new node is ready to join, and that its first boot would accept the document. */
@@ -213,7 +241,7 @@ async function checkNewNode(
     });
   }
   if (missing.length === 0)
-    return ok({ role: role === "worker" ? "worker" : "controller", reportsSetup: setup !== undefined, plan });
+    return ok({ role: role === "worker" ? "worker" : "controller", status: status.value.json, plan });
   return fail("secret", `${client.label} is missing these secrets: ${missing.join(", ")}`, {
     hint: "pass each one with --secret NAME=FILE",
   });

@@ -40,6 +40,7 @@ import { controllerFlag, prepareTaintsStep } from "./apply-taints.ts";
 import { selectChartFilesToSend } from "../cli/chart-files.ts";
 import { confirmPlan, runChange } from "../shell/change.ts";
 import { diffClusterFile } from "../documents/report.ts";
+import { JOIN_KUBERNETES_FLAG, readK0sConsent, toK0sConsentHeader } from "../cli/k0s-consent.ts";
 
 const ownPatchFlag: FlagSpec = {
   name: "own-patch",
@@ -78,6 +79,7 @@ export const applyCommands: readonly CctlCommand[] = [
       secretFlagSpec,
       ownPatchFlag,
       tunnelFlag,
+      JOIN_KUBERNETES_FLAG,
     ],
     run: (context, args) =>
       args.positionals.length > 1 ? rollOutDocumentToControllers(context, args) : apply(context, args),
@@ -127,11 +129,12 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     Object.keys(secrets).length === 0 ? body : { ...body, secrets };
   const isDryRun = args.flags.has("dry-run");
   const ifMatch = quoteEtag(args.flags.get("if-match"));
+  const consent = toK0sConsentHeader(readK0sConsent(args));
   const planWith = (secrets: SecretsByName) =>
     client.value.post(
       "/v1/config?dryRun=true",
       withSecrets(secrets),
-      isDryRun && ifMatch ? { "If-Match": ifMatch } : {},
+      isDryRun && ifMatch ? { ...consent, "If-Match": ifMatch } : consent,
     );
   const firstPlan = await planWith(explicit.value);
   if (!firstPlan.ok)
@@ -180,7 +183,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const keySent = plan.firstBoot && (await sendRecoveryKeyIfNeeded(context, client.value, text.value));
   if (keySent?.ok === false) return keySent;
   const etag = ifMatch ?? planned.value.headers.get("etag") ?? plan.etag;
-  const headers: Readonly<Record<string, string>> = etag === undefined ? {} : { "If-Match": etag };
+  const headers: Readonly<Record<string, string>> = etag === undefined ? consent : { ...consent, "If-Match": etag };
   const write = () =>
     plan.firstBoot !== undefined
       ? sendFirstDocument(client.value, withSecrets(secrets), plan, headers)
@@ -261,7 +264,7 @@ const quoteEtag = (etag: string | undefined): string | undefined =>
 
 /** Sends secrets without a document, for the document that the node already has. */
 async function applySecrets(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const other = ["if-match", "confirm-within", "controller", "own-patch", "tunnel"].find((flag) =>
+  const other = ["if-match", "confirm-within", "controller", "own-patch", "tunnel", "kubernetes"].find((flag) =>
     args.flags.has(flag),
   );
   if (other !== undefined) return fail("usage", `--${other} applies only to a document; also pass --file FILE`);

@@ -4,6 +4,7 @@ import { formatInstallLine } from "../../config/with-install.ts";
 import { describeDisk } from "../../disks/describe.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { type Colorizer, escapeControlChars } from "./printable.ts";
+import { formatK0sChange } from "./k0s-change.ts";
 
 /** Returns true if the machine runs from the ISO or the network, and its document does not install it. */
 export const isInstallMissing = (plan: FirstBootPlan | undefined): boolean =>
@@ -22,6 +23,7 @@ export function formatFirstBootPlan(plan: FirstBootPlan, paint: Colorizer): read
     ...disks.map((disk) => `  ${formatDisk(disk, paint)}`),
     ...(plan.dataLocations ?? []).map((line) => escapeControlChars(line)),
     ...(plan.network === undefined ? [] : [formatNetwork(plan.network)]),
+    ...formatK0sChange(plan.k0s),
     ...(problems.length === 0 ? [] : [paint(refusal, "red")]),
     ...formatFindings(problems).map((line) => `  ${line}`),
     ...formatFindings(warnings),

@@ -48,6 +48,7 @@ import {
 import { planStorage } from "../storage/plan.ts";
 import { type NodeConfigPart, NODE_CONFIG_PARTS, planConfigPartStep } from "../../render/parts.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
+import { findPatchedApiPort } from "./join/check.ts";
 
 export type ProvisionStep = FirstBootNodeStep | StorageStep | WireguardStep | K0sStep | RestoreStep;
 
@@ -276,6 +277,7 @@ function joinSteps(
         ...(peerAddress === undefined ? {} : { peerAddress }),
         ...(k0sVersion === undefined ? {} : { k0sVersion }),
         ...(kubeletDirectory === undefined ? {} : { kubeletDirectory }),
+        ...findPatchedApiPort(document),
       },
     },
   ];

@@ -43,6 +43,8 @@ export interface NodeStepDependencies {
   readonly checkSecret: (path: string, secret: Secret) => Result<string | undefined, AppError>;
   /** Records a secret that a source returned and that passed validation. */
   readonly noteSecret: (path: string, secret: Secret) => void;
+  /** True if the operator lets this controller bring the next Kubernetes minor version into the cluster. */
+  readonly hasK0sConsent: boolean;
   /** Revokes operator certificates on this node. */
   readonly revoke: (certificates: readonly CertificateId[]) => void;
   /** The map of secrets that all steps read. The secrets step fills it. */
@@ -108,7 +110,7 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
         if (token === undefined) return fail("secret", `failed to fetch the secret for ${tokenField}`);
         const joinCheck = await checkClusterAcceptsNode(
           host,
-          { token, joining, onHandedOver: (stack) => ports.handover.record(stack) },
+          { token, joining, hasK0sConsent: ports.hasK0sConsent, onHandedOver: (stack) => ports.handover.record(stack) },
           ports.waitForRemote,
         );
         if (!joinCheck.ok) return joinCheck;

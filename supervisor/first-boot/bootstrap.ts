@@ -66,6 +66,7 @@ import { waitForDisks } from "./wait-for-disks.ts";
 import { waitForUploads } from "./wait-for-uploads.ts";
 import { checkCopiesSurviveFirstBoot } from "../volume-restore/first-boot.ts";
 import { hasStartedK0sInstall, inspectAndPlanBootstrap, listSecretsWithSource } from "./inspect.ts";
+import { hasK0sConsentFor } from "../../state/k0s-consent.ts";
 
 /**
  * Runs first boot, installation or renewal, and returns the process exit code. Any failure has already been reported on
@@ -197,6 +198,7 @@ async function provision(
     ...createNodePorts(services, document, secrets, resolvedSecrets, k0sVersion),
     // This wait is a new one, because the document's file may have just been rewritten.
     waitForRemote: await createBootstrapRemoteWait(services, document, run),
+    hasK0sConsent: hasK0sConsentFor(state.meta, found.sha256),
   };
   const owned = [...plan.owned];
   const lossSinceMs = readNodeWideWipeConsentTimeMs(state);
@@ -231,7 +233,7 @@ function createNodePorts(
   documentSecrets: readonly SecretField[],
   secrets: Map<string, Secret>,
   k0sVersion: string,
-): Omit<NodeStepDependencies, "waitForRemote"> {
+): Omit<NodeStepDependencies, "waitForRemote" | "hasK0sConsent"> {
   const { host, state, reporter } = services;
   return {
     clockFloor: async () => ({ imageMs: await readImageBuildTimeMs(host), lastSeenMs: state.meta.timeFloorMs() }),

@@ -65,6 +65,7 @@ async function printFirstBootPlan(
     secretSources: new Map(),
     checkSecret: () => ok(undefined),
     noteSecret: () => undefined,
+    hasK0sConsent: false,
     revoke: () => undefined,
     secrets: new Map(),
     baseline: { isRecorded: () => false, record: () => ok(undefined) },

@@ -7,7 +7,7 @@ import { describeDataLocations } from "../../config/data-locations.ts";
 import type { Document } from "../../config/document.ts";
 import { secretNameFromPath } from "../../config/secret-files.ts";
 import { checkResolvedSecret, listSecretFields, type SecretField } from "../../config/secrets.ts";
-import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import { type AppError, flattenError, formatError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
@@ -29,15 +29,21 @@ import { createInstallPreflight } from "./installer.ts";
 import { DISK_SETTLE_MS } from "./wait-for-disks.ts";
 import { listFilesystemSpace } from "../../provision/first-boot/space-plan.ts";
 import { readNodeArchitecture } from "../../provision/images/verify.ts";
+import { parseJoinToken } from "../../config/token.ts";
+import { countMinorSteps } from "../../lib/bundle/k0s-change.ts";
+import { checkOwnK0sVersion } from "../../provision/first-boot/join/check.ts";
+import { peekClusterK0sVersion } from "../../provision/first-boot/join/query.ts";
+import type { CheckJoinStep } from "../../provision/first-boot/model.ts";
 
 type PreviewServices = Pick<BootstrapServices, "host" | "state" | "paths" | "version" | "boot" | "readInventory">;
 type SecretsByName = Readonly<Record<string, string>>;
 
-interface PreviewOptions {
+export interface PreviewOptions {
   /** Saves several seconds for a caller that needs only the disks. */
   readonly skipsNetworkProbes?: boolean;
   /** The IP and MAC addresses by which the cluster file knows the machine. They select the node's interface. */
   readonly linkHints?: readonly string[];
+  readonly hasK0sConsent?: boolean;
 }
 
 /** `secrets` are those that come with the document. The plan treats them as stored. */
@@ -49,7 +55,7 @@ export type FirstBootPlanner = (
 
 interface Preview extends Pick<
   FirstBootPlan,
-  "availableDisks" | "hiddenDisks" | "installHint" | "network" | "dataLocations" | "space"
+  "availableDisks" | "hiddenDisks" | "installHint" | "network" | "dataLocations" | "space" | "k0s"
 > {
   readonly disks: readonly PlannedDisk[];
   readonly findings: readonly Finding[];
@@ -155,13 +161,38 @@ async function previewBootstrap(
   const dataLocations = describeDataLocations(document);
   const invalidSecrets = fields.flatMap((field) => lintGivenSecret(services, document, field, given));
   const [disks, free] = [listDataDisks(document, plan), await services.host.large.freeBytes("/var")];
+  const join = options.skipsNetworkProbes === true ? undefined : plan.steps.find((step) => step.kind === "node:join");
+  const tokenField = fields.find(({ path }) => path === join?.tokenField);
+  const token = tokenField && (tokenField.inline ?? findGivenSecret(tokenField, given));
+  const { k0s, findings: refusals = [] } = join && token ? await previewK0sChange(services, join, token, options) : {};
   return ok({
+    ...(k0s && { k0s }),
     disks,
     space: listFilesystemSpace(document, disks, free.ok ? free.value : undefined),
     ...(link && { network: link }),
     ...(dataLocations.length > 0 && { dataLocations }),
-    findings: [...findings.map((finding) => allowForUnknownLease(document, network, finding)), ...invalidSecrets],
+    findings: [
+      ...findings.map((finding) => allowForUnknownLease(document, network, finding)),
+      ...invalidSecrets,
+      ...refusals,
+    ],
   });
+}
+
+/** Makes a joining controller's version check early, so that a wrong release is noticed before it is installed. */
+async function previewK0sChange(
+  { host }: PreviewServices,
+  { joining, tokenField }: CheckJoinStep,
+  secret: Secret,
+  { hasK0sConsent = false }: PreviewOptions,
+): Promise<Partial<Pick<Preview, "k0s" | "findings">>> {
+  const token = parseJoinToken(secret.reveal());
+  const from = token?.role === "controller" ? await peekClusterK0sVersion(host, token, joining) : undefined;
+  const to = joining.k0sVersion;
+  if (from === undefined || to === undefined || countMinorSteps({ from, to }) === 0) return {};
+  const allowed = checkOwnK0sVersion(from, to, hasK0sConsent);
+  if (allowed.ok) return { k0s: { from, to } };
+  return { findings: [{ severity: "error", path: tokenField, ...flattenError(allowed.error) }] };
 }
 
 function findGivenSecret({ path, source }: SecretField, given: SecretsByName): Secret | undefined {

@@ -20,9 +20,11 @@ import { readHostnameAndOsInfo } from "../node/machine.ts";
 import { lintRestoreFixedSettings, listResourcesLostByRestore } from "./datastore/removals.ts";
 import { findReachableStaleControllers } from "./datastore/stale-controllers.ts";
 import { type RestoreAddressInput, lintPinnedAddresses } from "./lint-addresses.ts";
-import type { RestoreDependencies } from "./model.ts";
+import type { PlannedRestore, RestoreDependencies } from "./model.ts";
+import { type K0sConsent, checkRestoreK0sChange } from "../../lib/bundle/k0s-change.ts";
 
 type Ports = Pick<RestoreDependencies, "host" | "version">;
+export type OwnRelease = Required<RestoreTargetRelease>;
 type StaleControllers = RestoreRecord["former"];
 
 /** Checks what can be known before the backup is uploaded. This works on a live system too, and changes nothing. */
@@ -30,12 +32,15 @@ export async function previewRestore(
   ports: Ports,
   document: Document,
   backup: PrepareRestoreBody["backup"],
+  consent: K0sConsent | undefined,
 ): Promise<Result<PrepareRestoreAnswer, AppError>> {
   const [{ host }, { manifest }] = [ports, backup];
   const release = await readOwnRelease(ports);
   if (!release.ok) return release;
   const compatible = checkBackupReleaseCompatibility(manifest, release.value);
   if (!compatible.ok) return err(prefixErrorWithFileName("the backup", compatible.error));
+  const versions = planK0sChange(manifest, release.value, consent);
+  if (!versions.ok) return versions;
   const before = parseBackupDocument(backup);
   const findings = [
     ...lintRestore(document, manifest),
@@ -58,13 +63,25 @@ export async function previewRestore(
     strayStacks: [],
   });
   return ok({
+    ...versions.value,
     lost: removals.lost,
-    warnings: [...removals.warnings, ...pinned.value.map(formatFinding)],
+    warnings: [...versions.value.warnings, ...removals.warnings, ...pinned.value.map(formatFinding)],
     former: former.value.map((each) => ({ ...each, isAnswering: responding.includes(each) })),
   });
 }
 
-export async function readOwnRelease({ host, version }: Ports): Promise<Result<RestoreTargetRelease, AppError>> {
+export function planK0sChange(
+  manifest: BackupSummary,
+  { k0sVersion }: OwnRelease,
+  consent: K0sConsent | undefined,
+): Result<PlannedRestore["versions"], AppError> {
+  const warnings = checkRestoreK0sChange(manifest, k0sVersion, consent);
+  if (!warnings.ok) return warnings;
+  const k0s = { from: manifest.k0sVersion, to: k0sVersion };
+  return ok({ ...(k0s.from !== k0s.to && { k0s }), warnings: warnings.value });
+}
+
+export async function readOwnRelease({ host, version }: Ports): Promise<Result<OwnRelease, AppError>> {
   const k0sVersion = await readK0sVersion(host);
   if (!k0sVersion.ok) return k0sVersion;
   return ok({ release: version, k0sVersion: k0sVersion.value, stateSchema: MIGRATIONS.at(-1)?.number ?? 0 });

@@ -31,9 +31,11 @@ import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
 import { checkK0sDataMounted } from "./in-service.ts";
 import {
+  type OwnRelease,
   checkPinnedAddresses,
   listStaleControllers,
   parseBackupDocument,
+  planK0sChange,
   readOwnRelease,
   unfitFailure,
 } from "./fit.ts";
@@ -45,11 +47,14 @@ import { toRehearsal } from "./rehearsal-plan.ts";
 import { readPredecessorNames } from "../../state/volume-restore.ts";
 import { selectRestoreScope } from "../../api/restore-scope.ts";
 import { listMissingUploadedBundles } from "../../provision/images/push.ts";
+import type { K0sConsent } from "../../lib/bundle/k0s-change.ts";
 
 /** The first-boot findings that a node of the old cluster causes while it is running. */
 const OLD_CLUSTER_CODES: readonly string[] = ["cluster-exists", "vip-taken", "vrid-taken"];
 
-type InspectionResult = Promise<Result<Omit<PlannedRestore, "backup" | "responding" | "revoked">, AppError>>;
+type InspectionResult = Promise<
+  Result<Omit<PlannedRestore, "backup" | "responding" | "revoked" | "versions">, AppError>
+>;
 
 /**
  * `uploaded` is the archive that was decrypted with the operator's key. `documentText` optionally replaces the document
@@ -59,7 +64,7 @@ export async function inspectAndPlanRestore(
   ports: RestoreDependencies,
   uploaded: UploadedBackup,
   documentText: string | undefined,
-  isRehearsal = false,
+  { isRehearsal = false, consent }: { readonly isRehearsal?: boolean; readonly consent: K0sConsent | undefined },
 ): Promise<Result<PlannedRestore, AppError>> {
   const { host, state } = ports;
   if (isRehearsal && !isSpareMachine(state)) {
@@ -69,7 +74,9 @@ export async function inspectAndPlanRestore(
   }
   const opened = await openUploadedBackup(ports, uploaded);
   if (!opened.ok) return opened;
-  const backup = opened.value;
+  const { backup, release } = opened.value;
+  const versions = planK0sChange(backup.manifest, release, consent);
+  if (!versions.ok) return versions;
   const baseline = state.baseline.get();
   if (baseline !== undefined && documentText !== undefined) {
     return fail("in-service", "a restore cannot replace the document of a node that is in service", {
@@ -93,7 +100,7 @@ export async function inspectAndPlanRestore(
   const { document, hostname } = inspection.value;
   const predecessors = baseline === undefined ? undefined : readPredecessorNames(state.meta);
   const scope = selectRestoreScope(backup.manifest, hostname, predecessors);
-  const planned = { ...inspection.value, backup: { ...backup, k0s }, revoked: revoked.value };
+  const planned = { ...inspection.value, backup: { ...backup, k0s }, revoked: revoked.value, versions: versions.value };
   if (rehearsal !== undefined) return ok(toRehearsal(planned, rehearsal.value.record, scope));
   return ok({
     ...planned,
@@ -105,11 +112,12 @@ export async function inspectAndPlanRestore(
 export async function openUploadedBackup(
   { host, version }: Pick<RestoreDependencies, "host" | "version">,
   uploaded: UploadedBackup,
-): Promise<Result<ValidatedBackup, AppError>> {
+): Promise<Result<{ readonly backup: ValidatedBackup; readonly release: OwnRelease }, AppError>> {
   const reader = await readOwnRelease({ host, version });
   if (!reader.ok) return reader;
   const opened = await uploaded.unpack(reader.value);
-  return opened.ok ? opened : err(prefixErrorWithFileName("the backup", opened.error));
+  if (!opened.ok) return err(prefixErrorWithFileName("the backup", opened.error));
+  return ok({ backup: opened.value, release: reader.value });
 }
 
 /**

@@ -14,6 +14,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
 import type { RestoreUploadReceiver } from "./upload.ts";
 import type { VolumeRestoreScope } from "../../api/volume-restore.ts";
+import type { RestoreAnswer } from "../../api/restore.ts";
 
 export interface RestoreDependencies {
   readonly host: Host;
@@ -51,6 +52,8 @@ export interface PlannedRestore {
   readonly volumeScope?: VolumeRestoreScope;
   /** The operator certificates that the backup lists as revoked. */
   readonly revoked: readonly CertificateId[];
+  /** The change of k0s, and the warning if it skips minor versions. */
+  readonly versions: Pick<RestoreAnswer, "k0s" | "warnings">;
   readonly findings: readonly Finding[];
   /** The objects that k0s will delete because `document` differs from the backup's. */
   readonly removals: ResourcesLostByRestore;

@@ -8,7 +8,7 @@ import type { PlannedRestore } from "./model.ts";
 import { RESTORE_WORKLOAD_TIMEOUT_MS } from "./progress.ts";
 
 export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, "status" | "operation"> {
-  const { backup, restored, hostname, document, responding, findings, removals, volumeScope } = planned;
+  const { backup, restored, hostname, document, responding, findings, removals, volumeScope, versions } = planned;
   const { manifest } = backup;
   const isInService = restored.firstBoot === undefined;
   const isSameDocument = planned.text === backup.document;
@@ -23,6 +23,7 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
     onto: isInService ? "in-service" : "first-boot",
     hostname,
     backup: { at: manifest.at, hostname: manifest.hostname, cluster: manifest.cluster.name },
+    ...(versions.k0s && { k0s: versions.k0s }),
     lost: [
       `every change to the cluster's objects since ${manifest.at}: objects created since then disappear, and deleted ones return`,
       ...when(
@@ -50,6 +51,7 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
         ]
       : ["the machine's own claim, fingerprint and disk records"],
     warnings: [
+      ...versions.warnings,
       ...when(
         isInService && !isSameDocument,
         "the node's document differs from the backup's: the node's add-ons and manifests are applied to the restored cluster",
@@ -102,6 +104,7 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
       ...removals.lost,
     ],
     warnings: [
+      ...versions.warnings,
       "a privileged pod, or one with the NET_ADMIN or NET_RAW capability, could lift or evade the block on purpose",
       "the machine gets the cluster's keys and data, on its system disk",
       "pods that are tied to a Node's name, or need anything outside the cluster, will not become ready",

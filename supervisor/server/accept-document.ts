@@ -10,6 +10,7 @@ import { type WipeOwnConsent, recordWipeOwnConsent } from "../node/wipe-own-cons
 import { STALE_PLAN_RESPONSE, inspectSelectedDisks } from "./plan-confirmation.ts";
 import { problem, type ErrorResponse, formatErrorForResponse } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
+import { recordK0sConsent } from "../../state/k0s-consent.ts";
 
 /**
  * Returns true while bootstrap is changing the machine. A live system that has finished installing counts too, because
@@ -32,6 +33,8 @@ interface FirstBootDocument {
   readonly confirmedLink?: string | undefined;
   /** True if the sender uploads the document's image bundles later, so that the first boot must wait for them. */
   readonly awaitsImages?: boolean;
+  /** True if the machine may join as a controller with the next minor version of Kubernetes. */
+  readonly hasK0sConsent?: boolean;
   readonly wipeOwnConsent?: WipeOwnConsent | undefined;
 }
 
@@ -64,6 +67,7 @@ export async function acceptFirstBootDocument(
   recordConfirmedLink(services.state, sent.text, sent.confirmedLink);
   if (sent.awaitsImages === true) services.state.meta.set("awaits-images", "true");
   else services.state.meta.remove("awaits-images");
+  recordK0sConsent(services.state.meta, sent.text, sent.hasK0sConsent === true);
   if (sent.wipeOwnConsent !== undefined) recordWipeOwnConsent(services.state, sent.wipeOwnConsent);
   const failure = await saveAndStart(services, sent);
   return failure === undefined ? ok(disks) : err(failure);

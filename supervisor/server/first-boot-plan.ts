@@ -5,6 +5,7 @@ import { isProvisioning } from "./accept-document.ts";
 import { currentEtag } from "./config-etag.ts";
 import { computePlanConfirmation } from "./plan-confirmation.ts";
 import type { ApiServices } from "./services.ts";
+import type { PreviewOptions } from "../first-boot/preview.ts";
 
 interface WithFirstBootPlan {
   readonly firstBoot?: FirstBootPlan;
@@ -25,7 +26,7 @@ export async function previewFirstBoot(
   text: string,
   document: Document,
   secrets: Readonly<Record<string, string>>,
-  linkHints: readonly string[],
+  options: PreviewOptions,
 ): Promise<WithFirstBootPlan> {
   const { planFirstBoot, install, state } = services;
   if (planFirstBoot === undefined) return {};
@@ -35,7 +36,7 @@ export async function previewFirstBoot(
   // also reports "running" while it only looks for a document, but it has no operation then.
   const hasStarted = state.operations.running() !== undefined || (await services.bootstrap.state()) === "done";
   if (!hasStarted || !(await isProvisioning(services))) {
-    const plan = await planFirstBoot(document, secrets, { linkHints });
+    const plan = await planFirstBoot(document, secrets, options);
     const link = plan.network?.mac ?? plan.network?.interface;
     return { firstBoot: { ...plan, confirmation: computePlanConfirmation(etag, text, plan.disks, link) } };
   }

@@ -6,7 +6,11 @@ import { readSetupStatus } from "./setup.ts";
 
 function read(files: Record<string, string>, mode = "disk") {
   const host = fakeHost({ files });
-  return readSetupStatus({ host, bootstrap: createBootstrapControl(host, nodePaths()), boot: { mode } }, "failed");
+  return readSetupStatus(
+    { host, bootstrap: createBootstrapControl(host, nodePaths()), boot: { mode } },
+    "failed",
+    "v1.36.4+k0s.1",
+  );
 }
 
 test("reports the step and the error of a failed installation", async () => {
@@ -22,6 +26,7 @@ test("reports the step and the error of a failed installation", async () => {
     message: "write slot A",
     error: ["no space"],
     macAddresses: [],
+    k0sVersion: "v1.36.4+k0s.1",
   });
 });
 

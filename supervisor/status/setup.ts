@@ -14,6 +14,7 @@ interface SetupStatusSources {
 export async function readSetupStatus(
   { host, bootstrap, boot }: SetupStatusSources,
   state: BootstrapStatus["state"],
+  k0sVersion: string | undefined,
 ): Promise<NonNullable<NodeAnswer["setup"]>> {
   const { message, details, step, error } = (await bootstrap.read()) ?? {};
   const activity = message ?? step?.title;
@@ -24,5 +25,6 @@ export async function readSetupStatus(
     ...(details === undefined ? {} : { details }),
     ...(error === undefined ? {} : { error }),
     macAddresses: await readMacAddresses(host),
+    ...(k0sVersion === undefined ? {} : { k0sVersion }),
   };
 }

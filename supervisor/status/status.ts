@@ -240,7 +240,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       addresses,
       outage,
     });
-    const setup = isInService() ? undefined : await readSetupStatus(input, bootstrap);
+    const setup = isInService() ? undefined : await readSetupStatus(input, bootstrap, await readK0sVersion());
     const restore = await readAwaitedRestore(input, setup);
     const nowMs = host.clock.nowMs();
     const phase = phaseOf(bootstrap);

@@ -22,6 +22,8 @@ const UNNOTICED_FAILURE_MS = 60_000;
 
 export const CLUSTER_ID = "c".repeat(64);
 
+export const K0S_VERSION = "v1.36.3+k0s.2";
+
 export interface StoredDocument {
   readonly text: string;
   readonly document: Document;
@@ -39,6 +41,8 @@ export interface Machine {
   isInService: boolean;
   /** Set for a release without revocable kubeconfigs. */
   hasOnlyEmergencyKey?: true;
+  /** Undefined if the machine does not report it. */
+  k0sVersion: string | undefined;
   /** The time at which k0s stopped. Absent while it runs. */
   stoppedAtMs: number | undefined;
   /** The last confirmed document. */
@@ -48,7 +52,12 @@ export interface Machine {
   readonly secrets: Map<string, string>;
   meshKey: string | undefined;
   /** The backup that the first boot restores. `upload` is what the machine has received of it since it started. */
-  restore?: { readonly name: string; readonly sha256: string; upload?: Uint8Array | "accepted" | undefined };
+  restore?: {
+    readonly name: string;
+    readonly sha256: string;
+    readonly k0sConsent: string | undefined;
+    upload?: Uint8Array | "accepted" | undefined;
+  };
   hubKey?: string | undefined;
   /** The version that runs, the one that was downloaded, and the one in the other slot. */
   readonly releases: { running: string; offered?: string; staged?: string | undefined };
@@ -127,6 +136,7 @@ export function addMachine(cluster: Cluster, name: string): Machine {
     isOn: true,
     isClaimed: true,
     isInService: false,
+    k0sVersion: K0S_VERSION,
     stoppedAtMs: -Infinity,
     stored: undefined,
     written: undefined,

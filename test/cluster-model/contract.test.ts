@@ -39,7 +39,14 @@ test("every route of the model responds as the real one is described", async () 
   await apply();
 
   // The routes that these commands did not need have no body.
-  const request = { body: {} as never, query: new URLSearchParams(), isDryRun: false, id: "", etag: undefined };
+  const request = {
+    body: {} as never,
+    query: new URLSearchParams(),
+    isDryRun: false,
+    id: "",
+    etag: undefined,
+    k0sConsent: undefined,
+  };
   for (const [route, handle] of Object.entries(ROUTES).filter(([name]) => untried.has(name)))
     onReply(route, await handle({ ...request, cluster, requester, machine: machine("m1"), sendLine: undefined }));
   stopK0s(cluster, machine("m2"));

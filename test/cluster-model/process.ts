@@ -15,6 +15,7 @@ import type { Target } from "./operations.ts";
 import { type Reply, refuse } from "./reply.ts";
 import { ROUTES } from "./routes.ts";
 import { hang } from "./time.ts";
+import { parseK0sConsent } from "../../lib/bundle/k0s-change.ts";
 
 const LATENCY_MS = 10;
 const STORE_DIRECTORY = "/home/ann/.corium";
@@ -104,6 +105,7 @@ async function serve(target: Target, call: NodeHttpRequest, route: string, isOpe
     isDryRun: path.includes("dryRun=true"),
     id: /(?:operations|stored)\/([^/?]+)/.exec(path)?.[1] ?? "",
     etag: headers?.["If-Match"],
+    k0sConsent: parseK0sConsent(headers?.["Corium-Kubernetes"]),
     sendLine:
       onLine &&
       ((line) => {

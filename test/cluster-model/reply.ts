@@ -1,6 +1,7 @@
 /** The requests and responses of the model's node API. */
 import type { ErrorCode } from "../../lib/core/error-code.ts";
 import type { Target } from "./operations.ts";
+import type { K0sConsent } from "../../lib/bundle/k0s-change.ts";
 
 export interface ModelRequest<Body = unknown> extends Target {
   readonly body: Body;
@@ -9,6 +10,7 @@ export interface ModelRequest<Body = unknown> extends Target {
   /** The ID of the operation or the name of the backup in the path. */
   readonly id: string;
   readonly etag: string | undefined;
+  readonly k0sConsent: K0sConsent | undefined;
   /** Sends one line of a stream. Returns false once the client has gone. */
   readonly sendLine: ((line: object) => boolean) | undefined;
 }

@@ -5,6 +5,8 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 import { type Machine, findOpenOperation, isK0sUp } from "./cluster.ts";
 import { noteRequest, startFirstBoot } from "./operations.ts";
 import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
+import { checkRestoreK0sChange } from "../../lib/bundle/k0s-change.ts";
+import { formatError } from "../../lib/core/app-error.ts";
 
 export const isUploadDue = ({ restore, stored, isInService }: Machine): boolean =>
   !isInService && stored !== undefined && restore !== undefined && restore.upload !== "accepted";
@@ -15,6 +17,9 @@ function prepareRestore(request: ModelRequest<PrepareRestoreBody>): Reply {
   const { name, sha256, manifest } = body.backup;
   if (machine.restore?.sha256 !== sha256 && findOpenOperation(machine) !== undefined)
     return refuse("busy", "the first boot has started");
+  const k0s = { from: manifest.k0sVersion, to: machine.k0sVersion ?? manifest.k0sVersion };
+  const warnings = checkRestoreK0sChange(manifest, k0s.to, request.k0sConsent);
+  if (!warnings.ok) return refuse(warnings.error.code, formatError(warnings.error));
   const former = manifest.controllers.map((old) => ({
     name: old.name,
     address: old.address ?? "",
@@ -22,9 +27,14 @@ function prepareRestore(request: ModelRequest<PrepareRestoreBody>): Reply {
   }));
   if (!isDryRun) {
     noteRequest(request, "restore prepared");
-    if (machine.restore?.sha256 !== sha256) machine.restore = { name, sha256 };
+    if (machine.restore?.sha256 !== sha256) machine.restore = { name, sha256, k0sConsent: request.k0sConsent };
   }
-  return reply<PrepareRestoreAnswer>({ lost: [], warnings: [], former });
+  return reply<PrepareRestoreAnswer>({
+    ...(k0s.from !== k0s.to && { k0s }),
+    lost: [],
+    warnings: warnings.value,
+    former,
+  });
 }
 
 function receiveBackup({ machine: { restore }, body }: ModelRequest<Uint8Array>): Reply {
@@ -38,6 +48,7 @@ function acceptBackup(request: ModelRequest<RestoreBody>): Reply {
   if (restore === undefined || !isUploadDue(machine)) return refuse("busy", "the node does not wait for a backup");
   if (restore.upload === undefined || sha256Of(restore.upload) !== body.sha256 || body.sha256 !== restore.sha256)
     return refuse("upload", "the uploaded backup is no longer on the node");
+  if (restore.k0sConsent !== request.k0sConsent) return refuse("k0s-minor", "the backup came without the consent");
   restore.upload = "accepted";
   noteRequest(request, "backup sent");
   startFirstBoot(request);

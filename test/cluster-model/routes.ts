@@ -84,7 +84,7 @@ function describeTunnel(cluster: Cluster, machine: Machine): NodeAnswer["overlay
 }
 
 function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
-  const { name, host, isInService, stored, meshKey } = machine;
+  const { name, host, isInService, stored, meshKey, k0sVersion } = machine;
   const open = findOpenOperation(machine);
   const blank: NodeAnswer = {
     hostname: name,
@@ -111,7 +111,12 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
   if (!isInService || role === undefined)
     return {
       ...blank,
-      setup: { isLive: false, state: isUploadDue(machine) ? "waiting" : open ? "running" : "idle", macAddresses: [] },
+      setup: {
+        isLive: false,
+        state: isUploadDue(machine) ? "waiting" : open ? "running" : "idle",
+        macAddresses: [],
+        ...(k0sVersion && { k0sVersion }),
+      },
     };
   return {
     ...blank,
@@ -129,7 +134,7 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
       state: hasBrokenAddon(machine) ? "failing" : "released",
     })),
     health: checkHealth(cluster, machine),
-    kubernetes: { version: "", service: "", active: isK0sUp(machine) },
+    ...(k0sVersion && { kubernetes: { version: k0sVersion, service: "", active: isK0sUp(machine) } }),
     overlay: [
       ...describeTunnel(cluster, machine),
       ...(meshKey === undefined ? [] : [{ name: "wg0", up: true, addresses: [], publicKey: meshKey, peers: [] }]),

@@ -91,6 +91,15 @@ describe("with a join token", () => {
     expect(await checkJoin(joinToken, { node: "w1" })).toContain("a node named 'w1' already exists in the cluster");
   });
 
+  testNeeding(["the stand-in"], "a controller token can read the cluster's k0s version", async () => {
+    const joinToken = await token("controller");
+    const k0sVersion = (await k0s.run(["version"])).stdout.trim();
+    expect(await checkJoin(joinToken, { node: "c2", k0sVersion })).toBe("free");
+    expect(await checkJoin(joinToken, { node: "c2", k0sVersion: "v1.20.0+k0s.0" })).toContain(
+      `release with k0s ${k0sVersion.split(".", 2).join(".")}`,
+    );
+  });
+
   testNeeding(["the stand-in"], "a revoked token is reported as refused", async () => {
     for (const role of ["worker", "controller"] as const) {
       const joinToken = await token(role);

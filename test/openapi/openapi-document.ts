@@ -87,6 +87,8 @@ const PARAMETERS = {
     "in a dry run before the first boot: IP or MAC addresses, separated by commas; the plan prefers the first interface that has one",
   "Corium-Await":
     "with the first document: `images` makes the first boot wait for the image bundles that are yet to be uploaded",
+  "Corium-Kubernetes":
+    "`next-minor` lets a restore or a joining controller bring the next Kubernetes minor version; `any` lets a restore skip versions",
   "Corium-Time": "the client's time in ISO 8601, which the node uses if its own clock is wrong",
 };
 
@@ -195,6 +197,7 @@ function buildParameters({ id, method, path, query = [], hasEtag }: DocumentedRo
     ...(hasEtag === true ? conditions : []).map((name) => ref("parameters", name)),
     ...(id === "enroll" ? [ref("parameters", "Corium-Time")] : []),
     ...(id === "applyConfig" ? [ref("parameters", "Corium-Interface"), ref("parameters", "Corium-Await")] : []),
+    ...(["applyConfig", "restore", "prepareRestore"].includes(id) ? [ref("parameters", "Corium-Kubernetes")] : []),
   ];
 }
 

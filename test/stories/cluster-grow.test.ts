@@ -89,6 +89,15 @@ describe("--grow", () => {
     expect(await succeed(site.apply("--grow"))).toContain("no change");
   });
 
+  test("takes controllers with the next Kubernetes minor version only with --kubernetes", async () => {
+    for (const name of ["c2", "c3"]) site.node(name).k0s.version = "v1.37.2+k0s.1";
+    const refused = await refuse("--grow");
+    expect(refused).toContain("boot this machine from a release with k0s v1.36");
+    const output = await succeed(site.followHint(refused));
+    expect(output).toContain("k0s: v1.36.3+k0s.2 → v1.37.2+k0s.1, a minor version change");
+    expect(site.etcdMembers()).toEqual(["c1", "c2", "c3"]);
+  });
+
   test("changes nothing in a dry run, or if the backup fails", async () => {
     expect(await succeed(site.apply("--grow --dry-run"))).toMatch(
       /1\. back up c1[^]*switch to the endpoint[^]*join the/,

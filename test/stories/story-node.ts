@@ -217,7 +217,7 @@ export async function startStoryNode(
     state,
     services,
     boot,
-    bootstrap: (text, inputs) => simulateBootstrap(text, { state, machine, marker: real.marker }, inputs),
+    bootstrap: (text, inputs) => simulateBootstrap(text, { state, machine, k0s, marker: real.marker }, inputs),
     settled: async () => void (await resetting),
     disconnect: () => listener.close(),
     reconnect,
@@ -244,7 +244,7 @@ export const activeFakeUnit: FakeUnit = {
 
 function simulateBootstrap(
   text: string,
-  { state, machine, marker }: { readonly state: NodeStateStore; readonly machine: FakeHost; readonly marker: string },
+  { state, machine, k0s, marker }: Pick<StoryNode, "state" | "machine" | "k0s"> & { readonly marker: string },
   { addresses = {}, secretOf }: BootstrapInputs = {},
 ): void {
   const { document, findings } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
@@ -270,7 +270,7 @@ function simulateBootstrap(
     hostname,
     machineId,
     addresses,
-    k0sVersion: "v1.36.3+k0s.2",
+    k0sVersion: k0s.version,
     inputHash: "0123456789abcdef",
     renderVersion: RENDER_VERSION,
     secretFingerprints: {},

@@ -12,6 +12,8 @@ export interface FakeCluster {
   isTokenRefused: boolean;
   /** The version of its API server. */
   version: string;
+  /** The minor versions whose default worker profile a controller can list. */
+  workerProfiles: readonly string[];
   /** The names of the ConfigMaps in kube-system. */
   readonly configMaps: Set<string>;
   /** The stack that the cluster has recorded as handed over. */
@@ -47,6 +49,10 @@ export function fakeCluster(authority?: CertificateAndKey): FakeCluster {
       return json(200, { status: { certificate: base64("a certificate") } });
     if (identity === undefined) return json(403, {});
     if (pathname === "/version") return json(200, { gitVersion: cluster.version });
+    if (pathname === "/api/v1/namespaces/kube-system/configmaps")
+      return json(200, {
+        items: cluster.workerProfiles.map((minor) => ({ metadata: { name: `worker-config-default-${minor}` } })),
+      });
     const configMap = /^\/api\/v1\/namespaces\/kube-system\/configmaps\/(.+)$/.exec(pathname)?.[1];
     if (configMap === "corium-handover")
       return cluster.handedOver === undefined ? json(404, {}) : json(200, { data: { stack: cluster.handedOver } });
@@ -63,6 +69,7 @@ export function fakeCluster(authority?: CertificateAndKey): FakeCluster {
     members: undefined,
     isTokenRefused: false,
     version: "v1.36.3+k0s",
+    workerProfiles: ["1.36"],
     configMaps: new Set(),
     silentFor: 0,
     isForeign: false,

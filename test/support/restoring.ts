@@ -111,12 +111,17 @@ export const createTestRestoreService = (
 export async function uploadAndRestoreBackup(
   { call }: Pick<FakeApi, "call">,
   plain: Uint8Array,
-  { isDry = false, ...more }: { readonly isDry?: boolean } & Partial<RestoreBody> = {},
+  {
+    isDry = false,
+    consent,
+    ...more
+  }: { readonly isDry?: boolean; readonly consent?: string | undefined } & Partial<RestoreBody> = {},
 ): Promise<FakeApiResponse & { readonly answer: RestoreAnswer }> {
   const half = Math.floor(plain.length / 2);
   await call("PUT", "/v1/restore/backup?offset=0", { bytes: plain.subarray(0, half) });
   await call("PUT", `/v1/restore/backup?offset=${half}`, { bytes: plain.subarray(half) });
   const json = { sha256: sha256Of(plain), ...more };
-  const response = await call("POST", `/v1/restore${isDry ? "?dryRun=true" : ""}`, { json });
+  const headers = consent === undefined ? {} : { "Corium-Kubernetes": consent };
+  const response = await call("POST", `/v1/restore${isDry ? "?dryRun=true" : ""}`, { json, headers });
   return { ...response, answer: response.json as unknown as RestoreAnswer };
 }

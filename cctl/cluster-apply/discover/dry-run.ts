@@ -25,6 +25,7 @@ import { buildMoveDryRun, planNewAddress } from "../plan/new-address.ts";
 import { type StorageEdit, listNewStorage, requireStorageFlag, splitStorageEdit } from "../plan/storage.ts";
 import { toTunnelFields } from "../plan/tunnel.ts";
 import { type ReadSecret, readSecrets } from "./secrets.ts";
+import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
 
 /** Returns an error only if a request or reading a secret fails. A node's refusal is returned in its `problems`. */
 export async function dryRunMachines(
@@ -96,10 +97,11 @@ async function dryRunDocument(
   const read = await readSecrets(files.filter(isSent), readSecret);
   if (!read.ok) return read;
   const secrets = read.value;
+  const headers = { ...toInterfaceHeader(one), ...toK0sConsentHeader(request.k0sConsent) };
   const response =
     first !== undefined && Object.keys(secrets).length === 0
       ? first
-      : await client.post("/v1/config?dryRun=true", { ...body, secrets }, toInterfaceHeader(one));
+      : await client.post("/v1/config?dryRun=true", { ...body, secrets }, headers);
   if (!response.ok && isRequestFailure(response.error)) return response;
   return ok({ response, secrets, missing: filterMissingSecrets(files, first ?? response) });
 }

@@ -12,6 +12,7 @@ import { type PinnedNode, nodeHasName, stripNodeNameFromError } from "../../stor
 import type { CheckedBackup, InspectedMachine, OldController, PlannedRestore, RenderedMachine } from "../model.ts";
 import type { ApplySession } from "../session.ts";
 import { SILENT_CODES } from "./departures.ts";
+import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
 
 export const toPrepareRestoreBody = (
   { text }: RenderedMachine,
@@ -24,7 +25,8 @@ export async function dryRunRestore(
   founder: RenderedMachine,
   backup: CheckedBackup,
 ): Promise<Known<PlannedRestore>> {
-  const response = await founder.client.post("/v1/restore/prepare?dryRun=true", toPrepareRestoreBody(founder, backup));
+  const [body, consent] = [toPrepareRestoreBody(founder, backup), toK0sConsentHeader(session.request.k0sConsent)];
+  const response = await founder.client.post("/v1/restore/prepare?dryRun=true", body, consent);
   if (!response.ok && hasErrorCode(response.error, "unreachable", "interrupted")) return response;
   const preview = response.ok
     ? ok(response.value.json)

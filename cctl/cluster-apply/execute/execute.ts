@@ -13,11 +13,12 @@ import { listStayingControllers } from "../plan/lint.ts";
 import type { ApplySession } from "../session.ts";
 import { executeStorageAdditions } from "./add-storage.ts";
 import { restoreFounder, runFirstBoots } from "./first-boots.ts";
-import { backUpControllers, growCluster } from "./grow.ts";
+import { growCluster } from "./grow.ts";
 import { executeMoves, executeReboots } from "./move-machines.ts";
 import { drainMachines, removeMembers, resetMachines } from "./remove-machines.ts";
 import { executeNodeUpdates } from "./update-nodes.ts";
 import { pushImageBundles } from "./uploads.ts";
+import { backUpControllers } from "../../cluster/backup-phase.ts";
 
 export function createApplyRun({ context, report, changes }: ApplySession, plan: ClusterPlan): Run {
   const { members, departures } = plan;

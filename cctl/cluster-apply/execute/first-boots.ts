@@ -31,6 +31,7 @@ import {
 import { type ApplySession, findCurrentClient, interruptedFailure } from "../session.ts";
 import { followMovedMachine } from "./save-machines.ts";
 import { createFirstBootUploader } from "./uploads.ts";
+import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
 
 /** With many machines, each is polled less often, so that the total rate of requests stays the same. */
 const MACHINES_AT_FULL_RATE = 20;
@@ -141,7 +142,10 @@ async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan)
     const { machine, client, text, secrets, current, answer, bundles = [] } = one;
     const body = { document: text, secrets, ...(plan.request.acknowledgesPatch ? { acknowledge: true } : {}) };
     const prepared = await prepareFirstBoot(session, plan, one);
-    const headers = bundles.length === 0 ? {} : { "Corium-Await": "images" };
+    const headers = {
+      ...toK0sConsentHeader(plan.request.k0sConsent),
+      ...(bundles.length > 0 && { "Corium-Await": "images" }),
+    };
     const response = prepared.ok ? await sendFirstDocument(client, body, answer, headers) : prepared;
     // A machine that has just rebooted from its disk may have started on the same document by itself.
     const hasStarted = !response.ok && response.error.code === "busy" && current?.text === text;
@@ -178,13 +182,14 @@ async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan)
 /** Sends what must be on the machine before its document, because the document starts it. */
 async function prepareFirstBoot(
   { context, changes }: ApplySession,
-  { restore, founder }: ClusterPlan,
+  { restore, founder, request }: ClusterPlan,
   one: PlannedMachine,
 ): Promise<Result<unknown, AppError>> {
   const { client, text, volumeRestore } = one;
   const body = restore !== undefined && one.label === founder ? toPrepareRestoreBody(one, restore.backup) : undefined;
+  const consent = toK0sConsentHeader(request.k0sConsent);
   const awaiting = body
-    ? changes.track(one, "", "waits for the backup", await client.post("/v1/restore/prepare", body))
+    ? changes.track(one, "", "waits for the backup", await client.post("/v1/restore/prepare", body, consent))
     : ok(undefined);
   const keySent = awaiting.ok ? await sendRecoveryKeyIfNeeded(context, client, text) : awaiting;
   return keySent.ok && volumeRestore ? client.post("/v1/volume-restore/prepare", volumeRestore.body) : keySent;
@@ -205,7 +210,7 @@ async function bringIntoService(
     signal,
     onJoined,
     report: (activity) => report(machine.name, activity),
-    upload: createFirstBootUploader(run, planned, backup),
+    upload: createFirstBootUploader(run, planned, backup, session.request),
     token:
       turn && needsToken(planned)
         ? { ...turn, secretName: JOIN_TOKEN_SECRET, mayHaveOldToken: current !== undefined }

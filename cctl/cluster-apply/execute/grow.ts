@@ -1,26 +1,12 @@
-/** Executes the phases of `--grow`. */
+/** Executes the phase of `--grow`. */
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Result } from "../../../lib/core/result.ts";
-import { takeVerifiedBackup } from "../../actions/backup.ts";
 import { MAX_CONCURRENT_NODES } from "../../nodes/many-nodes.ts";
-import { failuresToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import { runsControlPlane } from "../../engine/model.ts";
 import { executeRollingChange } from "../../engine/rolling-change.ts";
 import type { Run } from "../../engine/run.ts";
-import type { GrowPhase, MachinePhase } from "../model.ts";
-
-export async function backUpControllers(run: Run, { nodes }: MachinePhase<"backup">): Promise<Result<void, AppError>> {
-  const failures = await forEachNode(run, nodes, {
-    async work(node) {
-      run.report(node.label, "making a backup");
-      const backup = await takeVerifiedBackup(run.context, node.client);
-      if (backup.ok) run.changes.set(node, "backup", `saved as ${backup.value.file}`);
-      return backup;
-    },
-  });
-  return failuresToResult(failures, (label) => `failed to back up ${label}, so the cluster was not grown`);
-}
+import type { GrowPhase } from "../model.ts";
 
 export async function growCluster(run: Run, phase: GrowPhase): Promise<Result<void, AppError>> {
   const started = new Set<string>();

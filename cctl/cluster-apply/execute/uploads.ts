@@ -9,7 +9,8 @@ import { failuresToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import type { Known } from "../../engine/model.ts";
 import type { Run } from "../../engine/run.ts";
-import type { CheckedBackup, MachinePhase, PlannedMachine } from "../model.ts";
+import type { ApplyRequest, CheckedBackup, MachinePhase, PlannedMachine } from "../model.ts";
+import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
 
 /** More uploads at a time would only share the same line. */
 const CONCURRENT_UPLOADS = 4;
@@ -37,7 +38,12 @@ async function pushBundlesOf(
 }
 
 /** Returns the function that supplies a first boot. `backup` is undefined for a machine that does not restore. */
-export function createFirstBootUploader(run: Run, one: PlannedMachine, backup: CheckedBackup | undefined) {
+export function createFirstBootUploader(
+  run: Run,
+  one: PlannedMachine,
+  backup: CheckedBackup | undefined,
+  { k0sConsent }: ApplyRequest,
+) {
   let lacksBundles = one.status.setup?.isLive === true;
   return async (client: NodeClient, { restore }: NodeAnswer): Promise<Known<unknown>> => {
     const pushed = lacksBundles ? await pushBundlesOf(run, one, client) : ok(undefined);
@@ -48,7 +54,7 @@ export function createFirstBootUploader(run: Run, one: PlannedMachine, backup: C
     const sent = await uploadBackup(client, backup.name, backup.read(client));
     if (!sent.ok) return sent;
     if (sent.value !== backup.sha256) return fail("backup-changed", `${backup.name} has changed since it was verified`);
-    const started = await client.post("/v1/restore", { sha256: sent.value });
+    const started = await client.post("/v1/restore", { sha256: sent.value }, toK0sConsentHeader(k0sConsent));
     // The status may be older than an upload that has already arrived, or the machine may have rebooted meanwhile.
     return started.ok || !hasErrorCode(started.error, "busy", "upload") ? started : ok(undefined);
   };

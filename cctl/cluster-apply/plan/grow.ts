@@ -8,7 +8,7 @@ import { canGrowTo, isSameHost } from "../../../diff/growth.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { isUnknownBodyField } from "../../client/too-old.ts";
-import { formatLabels, runsControlPlane } from "../../engine/model.ts";
+import { runsControlPlane } from "../../engine/model.ts";
 import type { NodeChange, RollingChangePhase } from "../../engine/rolling-change.ts";
 import {
   type ApplyPhase,
@@ -67,7 +67,7 @@ export function explainGrowRefusal(
   );
 }
 
-const listGrowingControllers = ({ machines, request }: ClusterSnapshot): readonly PlannedMachine[] =>
+export const listGrowingControllers = ({ machines, request }: ClusterSnapshot): readonly PlannedMachine[] =>
   request.grows ? machines.filter(isGrowingController) : [];
 
 /** A worker that misses the growth has no load balancer, and so no working Services, until its k0s restarts. */
@@ -89,11 +89,6 @@ export function lintGrowth(snapshot: ClusterSnapshot): readonly Finding[] {
   if (untraceable === undefined) return [];
   const message = `cannot skip ${untraceable.name} while the cluster grows: it has no cluster.endpoint to catch up with`;
   return [planProblem("not-all", message, "move cluster.endpoint to the block all")];
-}
-
-export function backUpBeforeGrowth(snapshot: ClusterSnapshot): ApplyPhase {
-  const nodes = listGrowingControllers(snapshot);
-  return { kind: "backup", nodes, stops: [], steps: [`back up ${formatLabels(nodes)} to the current directory`] };
 }
 
 /** Returns true if the machine switches to the new endpoint, which its own dry run may be too early or too late to show. */

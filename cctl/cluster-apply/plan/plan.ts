@@ -12,7 +12,7 @@ import {
   isController,
   needsFirstBoot,
 } from "../model.ts";
-import { backUpBeforeGrowth, lintGrowth, takesPartInGrowth, withGrowth } from "./grow.ts";
+import { lintGrowth, listGrowingControllers, takesPartInGrowth, withGrowth } from "./grow.ts";
 import { changesOnlyNode, updateKubernetesNodes } from "./labels.ts";
 import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
 import { moveMachines, openFirewalls, rebootMovedMachines } from "./move.ts";
@@ -21,12 +21,14 @@ import { lintRestore, listBackedUpWorkers } from "./restore.ts";
 import { lintSpace } from "./space.ts";
 import { addStorage, changesOnlyStorage } from "./storage.ts";
 import { toTunnelFields } from "./tunnel.ts";
+import { upgradesKubernetes, withK0sChanges } from "./versions.ts";
 
 const DEFAULT_BATCH_SIZE = 10;
 /** By default the batches grow so that there are no more than this, which keeps a change within its time limit. */
 const MAX_DEFAULT_BATCHES = 20;
 
-export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
+export function planCluster(found: ClusterSnapshot): ClusterPlan {
+  const snapshot = { ...found, machines: withK0sChanges(found) };
   const nextPlan = findReasonToPlanAgain(snapshot);
   const repairs = [
     // etcd can spare no other controller while it still counts a dead one.
@@ -41,7 +43,7 @@ export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
     removeResetMembers(snapshot),
   ];
   const staying = [
-    backUpBeforeGrowth(snapshot),
+    backUpCluster(snapshot),
     // Nodes in service change first, so that they know a new machine as a peer and agree with it on shared settings.
     storeSecrets(snapshot),
     pushImages(snapshot),
@@ -123,6 +125,14 @@ function resetLeavingMachines({ departures }: ClusterSnapshot): ApplyPhase {
 function removeResetMembers({ departures }: ClusterSnapshot): ApplyPhase {
   const nodes = departures.filter(({ isDown }) => !isDown);
   return { kind: "remove-members", nodes, stops: [], steps: [`remove ${formatLabels(nodes)} from the cluster`] };
+}
+
+/** A backup is the only way back from a growth, and from a new minor version of Kubernetes. */
+function backUpCluster(snapshot: ClusterSnapshot): ApplyPhase {
+  const nodes = snapshot.machines.some(upgradesKubernetes)
+    ? listStayingControllers(snapshot).slice(0, 1)
+    : listGrowingControllers(snapshot);
+  return { kind: "backup", nodes, stops: [], steps: [`back up ${formatLabels(nodes)} to the current directory`] };
 }
 
 function storeSecrets({ machines }: ClusterSnapshot): ApplyPhase {

@@ -78,6 +78,18 @@ async function setUpRestore(
   return { host, peer, begun, restore, bytes: sealed.value.bytes };
 }
 
+test.each([
+  ["--kubernetes", "next-minor"],
+  ["--allow-version-skew", "any"],
+])("passes %s on with the plan and the restore, and shows the change of k0s", async (flag, consent) => {
+  const { peer, restore } = await setUpRestore({ ...PLAN, k0s: { from: "v1.35.8+k0s.0", to: "v1.36.4+k0s.1" } });
+  expect((await restore([flag, "--yes"])).out).toContain(
+    "  k0s: v1.35.8+k0s.0 → v1.36.4+k0s.1, a minor version change",
+  );
+  const posts = peer.requests.filter(({ method, path }) => method === "POST" && path.startsWith("/v1/restore"));
+  expect(posts.map(({ headers }) => headers.get("corium-kubernetes"))).toEqual([consent, consent]);
+});
+
 test("shows what is lost, prompts, follows the restore and explains how to rejoin, without sending the key", async () => {
   const { peer, begun, restore } = await setUpRestore();
   const result = await restore([], ["y"]);

@@ -33,6 +33,7 @@ import {
 } from "./volume-data.ts";
 import { restorePlannedVolume } from "./volume.ts";
 import { type Change, type ChangeOutcome, runNodeChange } from "../../shell/change.ts";
+import { VERSION_SKEW_FLAG, readK0sConsent, toK0sConsentHeader } from "../../cli/k0s-consent.ts";
 
 /** The time a slow machine may need from receiving its document to starting the first-boot operation. */
 const FIRST_BOOT_START_TIMEOUT_MS = 5 * 60_000;
@@ -48,6 +49,8 @@ export const restoreCommand: CctlCommand = {
     VOLUME_DATA_FLAG,
     WORKLOAD_TIMEOUT_FLAG,
     { name: "rehearse", help: "Restore an isolated copy on a spare machine, without affecting the original" },
+    { name: "kubernetes", help: "Allow a restore onto the next minor version of Kubernetes" },
+    VERSION_SKEW_FLAG,
     { name: "dry-run", help: "Show what would be lost and which nodes must be powered off" },
   ],
   run: restore,
@@ -76,7 +79,8 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
       ...(document && { document: document.value.text }),
       ...(rehearse && { rehearse }),
     };
-    const session = { context, client, node, volumeData: volumeData.value, timeoutMs: timeoutMs.value };
+    const consent = toK0sConsentHeader(readK0sConsent(args));
+    const session = { context, client, node, consent, volumeData: volumeData.value, timeoutMs: timeoutMs.value };
     const earlier = await findRestoreToContinue(client, body);
     if (earlier === undefined) return planRestore(session, file, body, flags.has("dry-run"));
     context.io.err(`${client.label} already has this backup; the command continues that restore\n`);
@@ -90,6 +94,8 @@ interface RestoreSession extends VolumeDataSession {
   /** The node as the operator named it. */
   readonly node: string;
   readonly timeoutMs: number | undefined;
+  /** The headers that allow another Kubernetes version than the backup's. */
+  readonly consent: Readonly<Record<string, string>>;
 }
 
 /** A new machine has another fingerprint, so the backup's names are all that leads to the record. */
@@ -105,7 +111,7 @@ async function planRestore(
   isDryRun: boolean,
 ): Promise<Result<Change, AppError>> {
   const { context, client, node } = session;
-  const planned = await client.post("/v1/restore?dryRun=true", body);
+  const planned = await client.post("/v1/restore?dryRun=true", body, session.consent);
   if (!planned.ok && isUnknownBodyField(planned.error, "rehearse")) {
     return fail("too-old", `${client.label} runs a release that cannot rehearse a restore; nothing was changed`, {
       hint: "install the machine from the ISO of this release",
@@ -148,7 +154,7 @@ async function startRestore(
     const restored = await restorePlannedVolume(context, client, session.volumeData, item);
     if (!restored.ok) return err({ ...restored.error, hint: "to restore only the cluster, add --volume-data none" });
   }
-  const started = await client.post("/v1/restore", { ...body, ...(volumes && { volumes }) });
+  const started = await client.post("/v1/restore", { ...body, ...(volumes && { volumes }) }, session.consent);
   if (!started.ok) return started;
   const answer = started.value.json;
   const knownIds = before.value.map(({ id }) => id);

@@ -4,6 +4,7 @@ import { formatShortDuration, escapeControlChars } from "../../output/printable.
 import { formatPlanSection } from "../../output/plan-section.ts";
 import { type StrandedVolume, formatStrandedVolumes } from "../../output/stranded-volumes.ts";
 import type { Survivor } from "./survey.ts";
+import { formatK0sChange } from "../../output/k0s-change.ts";
 
 export const formatAge = (ms: number): string =>
   ms < 0 ? "ahead of this machine's clock" : `${formatShortDuration(ms / 1000)} ago`;
@@ -30,6 +31,7 @@ export function formatRestorePlan(
   return [
     `restore of ${label}, ${plan.onto === "in-service" ? "overwriting its data" : `as the first boot of ${escapeControlChars(plan.hostname)}`}`,
     escapeControlChars(`  from the backup of cluster ${backup.cluster} that ${origin}`),
+    ...formatK0sChange(plan.k0s, "  "),
     ...formatPlanSection("lost", plan.lost),
     ...formatPlanSection("kept", plan.kept),
     ...formatPlanSection("volume data", volumeLines),

@@ -12,6 +12,7 @@ import { readClusterRecords } from "../../store/cluster-record.ts";
 import { sharesMachines } from "../../store/cluster-select.ts";
 import { formatAge, formatWarnings } from "./output.ts";
 import { waitForRestoredWorkload } from "./wait.ts";
+import { formatK0sChange } from "../../output/k0s-change.ts";
 
 /** A machine that was wiped has a new fingerprint, but its cluster still expects it, so its addresses count too. */
 export async function refuseClusterMachine(context: CctlContext, client: NodeClient): Promise<Result<void, AppError>> {
@@ -32,7 +33,7 @@ export async function refuseClusterMachine(context: CctlContext, client: NodeCli
 
 export function formatRehearsalPlan(
   label: string,
-  { backup, rehearsal, lost, warnings }: RestoreAnswer,
+  { backup, k0s, rehearsal, lost, warnings }: RestoreAnswer,
   nowMs: number,
   volumeLines: readonly string[],
 ): string {
@@ -42,6 +43,7 @@ export function formatRehearsalPlan(
     escapeControlChars(
       `  from the backup of cluster ${backup.cluster} that ${backup.hostname} created at ${backup.at}, ${age}`,
     ),
+    ...formatK0sChange(k0s, "  "),
     ...formatPlanSection("not restored", lost),
     ...formatPlanSection("volume data", volumeLines),
     ...formatPlanSection("blocked", rehearsal?.blocked ?? []),

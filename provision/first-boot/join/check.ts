@@ -11,6 +11,8 @@ import { parseJson } from "../../../lib/core/json.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { isSameIpAddress } from "../../../config/ip.ts";
+import type { Document } from "../../../config/document.ts";
+import { checkControllerK0sChange, sortByK0sMinor } from "../../../lib/bundle/k0s-change.ts";
 
 export interface JoiningNodeIdentity {
   /** The node's name in Kubernetes. */
@@ -24,6 +26,16 @@ export interface JoiningNodeIdentity {
   readonly k0sVersion?: string;
   /** The document's kubelet directory, unless it is the default. */
   readonly kubeletDirectory?: string;
+  /** The port at which the cluster's endpoint serves the API, if `k0s.patch` moves it. */
+  readonly apiPort?: number;
+}
+
+export function findPatchedApiPort({ k0s }: Document): Pick<JoiningNodeIdentity, "apiPort"> {
+  const external = String(getValueAtPath(k0s.patch, ["spec", "api", "externalAddress"]));
+  const externalPort = /^(?:\[.*\]|[^:]*):(\d+)$/.exec(external)?.[1];
+  const apiPort =
+    externalPort === undefined ? getValueAtPath(k0s.patch, ["spec", "api", "port"]) : Number(externalPort);
+  return typeof apiPort === "number" ? { apiPort } : {};
 }
 
 /** A storage driver has one setting for the whole cluster, so it could not mount volumes on a node that differs. */
@@ -92,6 +104,29 @@ export function findMinorVersionMismatch(
     ? undefined
     : [nodeMinor, clusterMinor];
 }
+
+/**
+ * The controllers of each k0s minor version write their own default worker profile, and leave the earlier ones. The
+ * newest profile therefore names the newest k0s that has run on the datastore, whichever controller responds.
+ */
+export const WORKER_PROFILES_API_PATH = `/api/v1/namespaces/kube-system/configmaps?labelSelector=${encodeURIComponent("k0s.k0sproject.io/worker-profile=default")}`;
+
+const objectListSchema = z.looseObject({
+  items: z.array(z.looseObject({ metadata: z.looseObject({ name: z.string() }) })),
+});
+
+/** Returns a version such as `v1.36.x` from the response for `WORKER_PROFILES_API_PATH`, if it has a profile. */
+export function parseClusterK0sVersion(text: string): string | undefined {
+  const items = objectListSchema.safeParse(parseJson(text)).data?.items ?? [];
+  const minors = items.flatMap(({ metadata }) => /^worker-config-default-(1\.\d+)$/.exec(metadata.name)?.[1] ?? []);
+  return sortByK0sMinor(minors.map((minor) => `v${minor}.x`)).at(-1);
+}
+
+export const checkOwnK0sVersion = (cluster: string, own: string, hasConsent: boolean): Result<void, AppError> =>
+  checkControllerK0sChange([cluster], own, {
+    hasConsent,
+    consentHint: "back up the cluster, and confirm with `cctl apply NODE -f FILE --kubernetes`",
+  });
 
 const etcdMemberListSchema = z.looseObject({
   items: z.array(

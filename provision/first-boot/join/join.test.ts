@@ -9,7 +9,12 @@ import { fakeHost } from "../../../test/support/fake-host.ts";
 import { createFakeJoinToken } from "../../../test/support/first-boot.ts";
 import { createRemoteWait } from "../remote-wait.ts";
 import { checkClusterAcceptsNode } from "./query.ts";
-import { type JoiningNodeIdentity, checkEtcdMemberConflict, checkNodeNameConflict } from "./check.ts";
+import {
+  type JoiningNodeIdentity,
+  WORKER_PROFILES_API_PATH,
+  checkEtcdMemberConflict,
+  checkNodeNameConflict,
+} from "./check.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -25,7 +30,12 @@ beforeAll(async () => {
   authority = await createOperatorCa({ commonName: "cluster", nowMs: Date.UTC(2026, 0, 1), random: realRandom });
 });
 
-async function runJoinCheck(role: "worker" | "controller", change: (cluster: FakeCluster) => void, joining = thisNode) {
+async function runJoinCheck(
+  role: "worker" | "controller",
+  change: (cluster: FakeCluster) => void,
+  joining = thisNode,
+  hasK0sConsent = false,
+) {
   const cluster = fakeCluster(authority);
   change(cluster);
   const host = fakeHost({ http: cluster.http, files: { "/run/systemd/timesync/synchronized": "" } });
@@ -33,7 +43,11 @@ async function runJoinCheck(role: "worker" | "controller", change: (cluster: Fak
   const text = createFakeJoinToken(user, authority.certificate, `https://192.0.2.10:${port}`);
   const messages: string[] = [];
   const waitFor = createRemoteWait(host.clock, { onWait: (message) => void messages.push(message) });
-  const result = await checkClusterAcceptsNode(host, { token: new Secret("join.token", text), joining }, waitFor);
+  const result = await checkClusterAcceptsNode(
+    host,
+    { token: new Secret("join.token", text), joining, hasK0sConsent },
+    waitFor,
+  );
   const said = result.ok ? (result.value ?? "free") : formatError(result.error);
   expect(said + messages.join("\n")).not.toContain("0123456789abcdef");
   return { said, messages, asked: cluster.asked };
@@ -51,11 +65,12 @@ describe("checking the cluster with the join token", () => {
     ]);
   });
 
-  test("a controller reads the Node and the etcd members, and writes nothing", async () => {
+  test("a controller reads the k0s version, the Node and the etcd members, and writes nothing", async () => {
     const { said, asked } = await runJoinCheck("controller", (cluster) => (cluster.members = []));
     expect(said).toBe("free");
     expect(asked).toEqual([
       "GET https://192.0.2.10:9443/v1beta1/ca",
+      `GET https://192.0.2.10:6443${WORKER_PROFILES_API_PATH}`,
       "GET https://192.0.2.10:6443/api/v1/nodes/n2",
       "GET https://192.0.2.10:6443/apis/etcd.k0sproject.io/v1beta1/etcdmembers",
     ]);
@@ -86,9 +101,11 @@ describe("checking the cluster with the join token", () => {
     }
   });
 
-  test("warns but allows the join if the queries are forbidden", async () => {
+  test("warns if the queries are forbidden, but a controller then joins only with the consent", async () => {
+    const refused = await runJoinCheck("controller", (cluster) => (cluster.status = 403));
+    expect(refused.said).toMatch(/failed to read the cluster's k0s version.*status 403[^]*--kubernetes/);
     for (const role of ["worker", "controller"] as const) {
-      const { said } = await runJoinCheck(role, (cluster) => (cluster.status = 403));
+      const { said } = await runJoinCheck(role, (cluster) => (cluster.status = 403), thisNode, role === "controller");
       expect(said).toContain("could not check whether a node named 'n2' already exists in the cluster");
       expect(said).toContain("status 403");
     }
@@ -105,6 +122,18 @@ describe("checking the cluster with the join token", () => {
     expect((await runJoinCheck("worker", () => undefined, { ...thisNode, k0sVersion: "v1.36.0+k0s.0" })).said).toBe(
       "free",
     );
+  });
+
+  test("even with the consent, a controller waits until a new cluster has published its k0s version", async () => {
+    let count = 0;
+    const { said, messages } = await runJoinCheck(
+      "controller",
+      (cluster) => Object.defineProperty(cluster, "workerProfiles", { get: () => (++count < 3 ? [] : ["1.36"]) }),
+      { ...thisNode, k0sVersion: "v1.38.0+k0s.0" },
+      true,
+    );
+    expect(messages[0]).toContain("has not published its k0s version yet");
+    expect(said).toContain("controllers must stay within one minor version");
   });
 
   test("tries a refused token once more, because it may be too new for this API server", async () => {

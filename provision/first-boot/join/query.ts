@@ -19,10 +19,13 @@ import type { RemoteWait } from "../remote-wait.ts";
 import { findDateError, waitForRemoteAndTime } from "../certificate-dates.ts";
 import {
   type JoiningNodeIdentity,
+  WORKER_PROFILES_API_PATH,
   checkEtcdMemberConflict,
   checkKubeletDirectory,
   checkNodeNameConflict,
+  checkOwnK0sVersion,
   findMinorVersionMismatch,
+  parseClusterK0sVersion,
 } from "./check.ts";
 
 const TOKEN_CACHE_DELAY_MS = 5_000;
@@ -63,6 +66,8 @@ const isOutcome = (value: ClusterResponse | CheckOutcome): value is CheckOutcome
 interface JoinRequest {
   readonly token: Secret;
   readonly joining: JoiningNodeIdentity;
+  /** True if a controller may bring the next Kubernetes minor version, or join a cluster whose version is unreadable. */
+  readonly hasK0sConsent?: boolean;
   /** On a joining controller, this is called if the cluster has handed a manifest stack over to GitOps. */
   readonly onHandedOver?: (stack: string) => void;
 }
@@ -197,15 +202,17 @@ async function waitForCertificate(
   return signed ?? { kind: "unknown", why: NOT_SIGNED };
 }
 
+type AdminClient = (path: string) => Promise<ClusterResponse | CheckOutcome>;
+
 /**
  * Uses the controller token to fetch the cluster's CA, as k0s will do shortly afterwards. A certificate signed by that
  * CA can read everything.
  */
-async function checkAsController(
+async function connectAsController(
   host: Host,
   token: JoinToken,
-  { joining, onHandedOver }: JoinRequest,
-): Promise<CheckOutcome> {
+  { node, apiPort = API_SERVER_PORT }: Pick<JoiningNodeIdentity, "node" | "apiPort">,
+): Promise<AdminClient | CheckOutcome> {
   const path = "/v1beta1/ca";
   const caResponse = await createClusterClient(host, token, token.server)(path, { bearer: token.bearer });
   if (isOutcome(caResponse)) return caResponse;
@@ -214,7 +221,7 @@ async function checkAsController(
   );
   if (caResponse.status !== 200 || !certificate || !privateKey) return unexpectedStatus(caResponse, path);
   const { clock, random } = host;
-  const name = `corium:joining:${joining.node}`;
+  const name = `corium:joining:${node}`;
   const reader = await issueTemporaryAdminCert({
     authority: { certificate, privateKey },
     name,
@@ -223,21 +230,67 @@ async function checkAsController(
   });
   const identity = { certificate: reader.certificate, privateKey: new Secret("a reader's key", reader.privateKey) };
   const server = new URL(token.server);
-  server.port = String(API_SERVER_PORT);
+  server.port = String(apiPort);
   const send = createClusterClient(host, token, server.origin);
-  const node = await checkNodeName((apiPath) => send(apiPath, { identity }), joining);
+  return (apiPath) => send(apiPath, { identity });
+}
+
+async function readClusterK0sVersion(send: AdminClient): Promise<string | CheckOutcome> {
+  const listed = await send(WORKER_PROFILES_API_PATH);
+  if (isOutcome(listed)) return listed;
+  if (listed.status !== 200) return unexpectedStatus(listed, WORKER_PROFILES_API_PATH);
+  return parseClusterK0sVersion(listed.text) ?? { kind: "later", why: "it has not published its k0s version yet" };
+}
+
+/** Queries the cluster once, for a plan. Returns undefined if that fails, as it may before the node has its network. */
+export async function peekClusterK0sVersion(
+  host: Host,
+  token: JoinToken,
+  joining: Pick<JoiningNodeIdentity, "node" | "apiPort">,
+): Promise<string | undefined> {
+  const send = await connectAsController(host, token, joining);
+  const version = typeof send === "function" ? await readClusterK0sVersion(send) : send;
+  return typeof version === "string" ? version : undefined;
+}
+
+async function checkAsController(host: Host, token: JoinToken, request: JoinRequest): Promise<CheckOutcome> {
+  const { k0sVersion } = request.joining;
+  const hasConsent = request.hasK0sConsent === true;
+  const send = await connectAsController(host, token, request.joining);
+  if (typeof send !== "function") return refuseIfInconclusive(send, hasConsent);
+  const version = await readClusterK0sVersion(send);
   // The cluster has just accepted the token, so it refuses the certificate, which is valid only around this node's time.
-  if (isTokenRefused(node))
-    return { ...node, dateError: appError("clock", "the cluster refuses a certificate that was issued at that time") };
-  if (node.kind !== "told" || !node.verdict.ok) return node.kind === "later" ? { ...node, kind: "unknown" } : node;
+  if (typeof version !== "string" && isTokenRefused(version)) {
+    const dateError = appError("clock", "the cluster refuses a certificate that was issued at that time");
+    return { ...version, dateError };
+  }
+  if (typeof version !== "string") return refuseIfInconclusive(version, hasConsent);
+  const allowed = k0sVersion === undefined ? undefined : checkOwnK0sVersion(version, k0sVersion, hasConsent);
+  return allowed?.ok === false ? conclusive(allowed) : checkControllerName(send, request);
+}
+
+function refuseIfInconclusive(outcome: CheckOutcome, hasConsent: boolean): CheckOutcome {
+  if (outcome.kind !== "unknown") return outcome;
+  const { why } = outcome;
+  if (hasConsent) return { kind: "unknown", why: `${why}; its k0s version was not checked either` };
+  return conclusive(
+    fail("join-version", `failed to read the cluster's k0s version: ${why}`, {
+      hint: "run `cctl retry`; or compare the versions yourself, and confirm with `cctl apply NODE -f FILE --kubernetes`",
+    }),
+  );
+}
+
+async function checkControllerName(send: AdminClient, { joining, onHandedOver }: JoinRequest): Promise<CheckOutcome> {
+  const node = await checkNodeName(send, joining);
+  if (node.kind !== "told" || !node.verdict.ok) return node;
   if (onHandedOver !== undefined) {
-    const record = await send(CNI_HANDOVER_CONFIGMAP_API_PATH, { identity });
+    const record = await send(CNI_HANDOVER_CONFIGMAP_API_PATH);
     if (isOutcome(record)) return record;
     const stack = record.status === 200 ? parseHandoverStackName(record.text) : undefined;
     if (stack !== undefined) onHandedOver(stack);
   }
   const membersPath = "/apis/etcd.k0sproject.io/v1beta1/etcdmembers";
-  const listed = await send(membersPath, { identity });
+  const listed = await send(membersPath);
   if (isOutcome(listed)) return listed;
   // This k0s does not keep EtcdMember resources.
   if (listed.status === 404) return conclusive(ok(undefined));

@@ -92,6 +92,21 @@ describe("a first boot that was told to restore", () => {
     expect(await readAwaitedRestore(ports, undefined)).toMatchObject({ backup: NAME });
   });
 
+  test("restores a backup of an earlier minor version only with the consent", async () => {
+    const { api, host, boot, sendDocument } = await createAwaitingMachine();
+    const k0sVersion = "v1.35.8+k0s.0";
+    const plain = await createDecryptedBackup({ k0sVersion }, { document: SINGLE });
+    const backup = { name: NAME, sha256: sha256Of(plain), manifest: { ...MANIFEST, k0sVersion }, document: SINGLE };
+    const request = { json: { document: SINGLE, backup }, headers: { "Corium-Kubernetes": "next-minor" } };
+    expect((await api.call("POST", "/v1/restore/prepare", request)).json).toMatchObject({ k0s: { from: k0sVersion } });
+    await sendDocument();
+    await boot(async () => {
+      expect((await uploadAndRestoreBackup(api, plain)).json).toMatchObject({ reason: "k0s-minor" });
+      await uploadAndRestoreBackup(api, plain, { consent: "next-minor" });
+    });
+    expect(host.text(SQLITE_DATASTORE_PATH)).toBe("as in the backup");
+  });
+
   test("waits again after a power loss has taken the upload's key", async () => {
     const { of, host, prepare, boot, sendDocument, upload, api } = await createAwaitingMachine();
     await prepare();
@@ -132,6 +147,8 @@ describe("the preparation", () => {
   test.each([
     ["backup-newer", { release: "99.0.0" }, {}],
     ["backup-newer", { k0sVersion: "v9.0.0+k0s.0" }, {}],
+    ["k0s-minor", { k0sVersion: "v1.35.8+k0s.0" }, {}],
+    ["k0s-leap", { k0sVersion: "v1.34.1+k0s.0" }, {}],
     ["restore-unfit", { datastore: "etcd" }, {}],
     ["restore-unfit", {}, { document: `${SINGLE}network: { cni: calico }\n` }],
   ] as const)("refuses with %s before anything is uploaded: %j %j", async (reason, manifest, changes) => {

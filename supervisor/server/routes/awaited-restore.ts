@@ -23,6 +23,7 @@ import type { RouteResult } from "../reply.ts";
 import { MAX_DOCUMENT_BODY_BYTES, type Route, type RouteContext, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 import { streamedFileResponse } from "../streamed-file.ts";
+import { readK0sConsentHeader } from "../k0s-consent.ts";
 
 const documentSchema = z.string().meta({ description: "the document for the first boot" });
 
@@ -126,6 +127,7 @@ async function handlePrepare({
   body: { backup, document: text },
   isDryRun,
   note,
+  header,
 }: RouteContext<PrepareRestoreBody>): Promise<RouteResult<"prepareRestore">> {
   const { meta, operations } = services.state;
   const document = parseFirstDocument(services, text);
@@ -138,7 +140,7 @@ async function handlePrepare({
       "the node has started its first boot without this backup; wait for its end, then run `cctl reset NODE`";
     return problem(409, message, { reason: "busy" });
   }
-  const preview = await previewRestore(services, document.value, backup);
+  const preview = await previewRestore(services, document.value, backup, readK0sConsentHeader({ header }));
   if (!preview.ok) return refuse(preview.error);
   if (isDryRun) return jsonResponse(200, preview.value);
   const alone = refuseIfStaleControllersReachable(preview.value.former.filter(({ isAnswering }) => isAnswering));

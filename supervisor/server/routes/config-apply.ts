@@ -37,6 +37,7 @@ import {
   describeBoundDisks,
   findLinkInConfirmation,
 } from "../plan-confirmation.ts";
+import { readK0sConsentHeader } from "../k0s-consent.ts";
 
 export const applyRequestBodySchema = z.strictObject({
   document: z.string().optional(),
@@ -256,11 +257,12 @@ async function acceptBeforeBootstrap(
   };
   const { secrets = {}, confirmation } = context.body;
   const linkHints = (context.header("corium-interface") ?? "").toLowerCase().match(/[^\s,]+/g) ?? [];
+  const hasK0sConsent = readK0sConsentHeader(context) !== undefined;
   if (isDryRun)
     return jsonResponse(200, {
       ...response,
       ...(await findMissingSecretsForApply(services, document)),
-      ...(await previewFirstBoot(services, text, document, secrets, linkHints)),
+      ...(await previewFirstBoot(services, text, document, secrets, { linkHints, hasK0sConsent })),
     });
   const confirmedLink = findLinkInConfirmation(confirmation);
   const accepted = await acceptFirstBootDocument(services, {
@@ -271,6 +273,7 @@ async function acceptBeforeBootstrap(
     secrets,
     confirmedLink,
     awaitsImages: context.header("corium-await") === "images",
+    hasK0sConsent,
     isConfirmed: (disks) =>
       confirmation === undefined ||
       confirmation === computePlanConfirmation(currentEtag(services.state), text, disks, confirmedLink),

@@ -36,6 +36,7 @@ import { type AwaitedBackup, readAwaitedBackup } from "../../../state/awaited.ts
 import { isAwaitedBackupMissing } from "../../restore/datastore/awaited.ts";
 import type { RestoreService } from "../../restore/model.ts";
 import type { UploadedBackup } from "../../restore/upload.ts";
+import { readK0sConsentHeader } from "../k0s-consent.ts";
 
 const MAX_CHUNK_BYTES = 8 * 1024 * 1024;
 
@@ -160,7 +161,8 @@ async function handleRestore(context: RouteContext<RestoreRequestBody>): Promise
   const awaited = services.state.baseline.get() === undefined ? readAwaitedBackup(services.state.meta) : undefined;
   if (awaited !== undefined && !isRehearsal)
     return handleAwaitedBackup(context, { ports, awaited, uploaded: uploaded.value });
-  const planned = await inspectAndPlanRestore(ports, uploaded.value, body.document, isRehearsal);
+  const consent = readK0sConsentHeader(context);
+  const planned = await inspectAndPlanRestore(ports, uploaded.value, body.document, { isRehearsal, consent });
   if (!planned.ok) return toProblemResponse(planned.error);
   const lockedOut = refuseIfBackupRevokesCaller(context, planned.value.revoked);
   if (lockedOut !== undefined) return lockedOut;
@@ -224,7 +226,7 @@ async function handleAwaitedBackup(
     const message = `the node is part of a restore of ${awaited.name}; continue it with \`cctl cluster apply -f FILE --restore\`, or abandon it with \`cctl reset NODE\``;
     return problem(409, message, { reason: "busy" });
   }
-  const planned = await inspectAndPlanRestore(ports, uploaded, text);
+  const planned = await inspectAndPlanRestore(ports, uploaded, text, { consent: readK0sConsentHeader(context) });
   if (!planned.ok) return toProblemResponse(planned.error);
   const lockedOut = refuseIfBackupRevokesCaller(context, planned.value.revoked);
   if (lockedOut !== undefined) return lockedOut;

@@ -190,16 +190,17 @@ async function handlePlan({
   body,
 }: RouteContext<z.output<typeof planSchema>>): Promise<RouteResult<"planVolumeRestore">> {
   const uploaded = body.backup === undefined ? undefined : services.restore?.upload.whole(body.backup);
-  const backup = uploaded?.ok === true ? await openUploadedBackup(services, uploaded.value) : uploaded;
-  if (backup?.ok === false) return refuse(backup.error);
+  const opened = uploaded?.ok === true ? await openUploadedBackup(services, uploaded.value) : uploaded;
+  if (opened?.ok === false) return refuse(opened.error);
+  const backup = opened?.value.backup;
   const running = readRunningDocument(services);
-  const text = body.document ?? backup?.value.document ?? "";
+  const text = body.document ?? backup?.document ?? "";
   const document =
     running ?? services.config.parse(backup ? withoutJoinBlock(text) : text, NOW_MS_FOR_APPLIED_DOCUMENT).document;
   if (document === undefined) return problem(400, "the document is missing or invalid", { reason: "restore-unfit" });
   const node = requireNode(services, document);
   if (!node.ok) return refuse(node.error);
-  const host = withPlannedFiles(services.host, body.secrets, backup?.value.files);
+  const host = withPlannedFiles(services.host, body.secrets, backup?.files);
   const stage = running === undefined ? "preview" : "in-service";
   const plan = await planMachineRestore({ ...node.value.ports, host }, { ...body, document, stage });
   if (!plan.ok) return refuse(plan.error);

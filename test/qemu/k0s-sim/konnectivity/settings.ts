@@ -53,7 +53,11 @@ function buildSettingsObjects(config: SimClusterConfig, addresses: string): read
     {
       apiVersion: "v1",
       kind: "ConfigMap",
-      metadata: { name: WORKER_CONFIG_MAP_NAME, namespace: NAMESPACE },
+      metadata: {
+        name: WORKER_CONFIG_MAP_NAME,
+        namespace: NAMESPACE,
+        labels: { "k0s.k0sproject.io/worker-profile": "default" },
+      },
       data: {
         apiServerAddresses: addresses,
         kubeletConfiguration: "{}",
