@@ -19,6 +19,7 @@ import { copyAddedFiles, copyTreeIntoRootfs, listFileModes } from "./copy-tree.t
 import type { K0sArtifact } from "./k0s.ts";
 import { runCachedStage, hashDirectoryTrees, computeCacheKey, runBuildTool, sha256File } from "./run.ts";
 import type { RootfsArtifact } from "./rootfs.ts";
+import { packRootTree } from "./squashfs.ts";
 import { DEV_SHELL_FILES } from "./dev-shell-files.ts";
 
 export interface RootImage {
@@ -68,7 +69,7 @@ function osRelease(options: RootImageOptions): string {
 }
 
 function replaceFile(root: string, path: string, content: string): void {
-  // The tree consists of hard links into the cache, so replace an existing file instead of writing into it.
+  // The tree may consist of hard links into the cache, so replace an existing file instead of writing into it.
   rmSync(join(root, path), { recursive: true, force: true });
   mkdirSync(dirname(join(root, path)), { recursive: true });
   writeFileSync(join(root, path), content);
@@ -80,11 +81,16 @@ const filesOfRelease = (options: RootImageOptions): Readonly<Record<string, stri
   ...options.releaseFiles,
 });
 
-/** Writes the contents of the root image to the directory `root`. Most files are hard links into the cache. */
-export function assembleRootTree(rootfs: RootfsArtifact, options: RootImageOptions, root: string): void {
+/** Writes the contents of the root image to the directory `root`. With `link`, most files are hard links into the cache. */
+export function assembleRootTree(
+  rootfs: RootfsArtifact,
+  options: RootImageOptions,
+  root: string,
+  method: "link" | "copy" = "link",
+): void {
   rmSync(root, { recursive: true, force: true });
   mkdirSync(dirname(root), { recursive: true });
-  runBuildTool(["cp", "-al", rootfs.directory, root]);
+  runBuildTool(["cp", method === "link" ? "-al" : "-a", rootfs.directory, root]);
   copyTreeIntoRootfs(root, options.k0s);
   if (options.verifiedBoot !== undefined) copyTreeIntoRootfs(root, options.verifiedBoot);
   copyFileSync(options.binary, join(root, "usr/bin/corium"));
@@ -117,7 +123,9 @@ export function buildRootImage(rootfs: RootfsArtifact, options: RootImageOptions
     epoch: options.epoch,
     shell: options.hasDevShell && DEV_SHELL_FILES,
     level: options.zstdLevel,
-    recipe: hashDirectoryTrees([import.meta.path, join(import.meta.dir, "../../lib/bundle/chunks.ts")]),
+    recipe: hashDirectoryTrees(
+      ["image.ts", "squashfs.ts", "../../lib/bundle/chunks.ts"].map((file) => join(import.meta.dir, file)),
+    ),
   });
   const directory = runCachedStage(
     options.cache,
@@ -126,33 +134,9 @@ export function buildRootImage(rootfs: RootfsArtifact, options: RootImageOptions
     (target) => {
       mkdirSync(target);
       const root = join(options.work, "image-root");
-      assembleRootTree(rootfs, options, root);
+      assembleRootTree(rootfs, options, root, "copy");
       const image = join(target, "root.img");
-      const sortFile = join(options.work, "sort");
-      // mksquashfs writes low-priority files last. Putting the files that change in every release there keeps all other
-      // data at the same offsets.
-      const changing = ["/usr/bin/corium", ...Object.keys(filesOfRelease(options))];
-      writeFileSync(sortFile, changing.map((path) => `${path.slice(1)} -32000\n`).join(""));
-      runBuildTool([
-        "mksquashfs",
-        root,
-        image,
-        "-noappend",
-        "-no-progress",
-        "-quiet",
-        "-comp",
-        "zstd",
-        "-Xcompression-level",
-        String(options.zstdLevel),
-        "-b",
-        "262144",
-        "-sort",
-        sortFile,
-        "-all-time",
-        String(options.epoch),
-        "-mkfs-time",
-        String(options.epoch),
-      ]);
+      packRootTree(root, image, { ...options, changing: ["/usr/bin/corium", ...Object.keys(filesOfRelease(options))] });
       runBuildTool(["rm", "-rf", root]);
       appendFileSync(image, buildChunkListTrailer(readFileSync(image)));
       const hashOffsetBytes = statSync(image).size;
