@@ -9,7 +9,8 @@ import { join } from "node:path";
 import { nodePaths } from "../lib/core/paths.ts";
 import { peerControllersFilePath } from "../k0s/cluster/known-controllers.ts";
 import { fenceFilePath } from "../supervisor/restore/fence.ts";
-import { K0S_JOIN_TOKEN_PATH } from "../k0s/paths.ts";
+import { K0S_IMAGES_DIR, K0S_JOIN_TOKEN_PATH, K0S_UNITS } from "../k0s/paths.ts";
+import { KUBELET_DIRECTORIES } from "../config/kubelet-directory.ts";
 
 setDefaultTimeout(120_000);
 
@@ -121,6 +122,39 @@ describe("checking for a restore on another controller", () => {
     const dropIn = join(import.meta.dir, "rootfs/usr/lib/systemd/system/k0scontroller.service.d/50-corium.conf");
     expect(readFileSync(dropIn, "utf8")).toMatch(/\n\[Service\]\n[^[]*\nExecCondition=\/usr\/lib\/corium\/may-start\n/);
     expect(statSync(join(import.meta.dir, mayStart)).mode & 0o100).toBe(0o100);
+  });
+});
+
+describe("forgetting interrupted pulls", () => {
+  const script = "/usr/lib/corium/forget-interrupted-pulls";
+  const RECORDS = {
+    "pulling/sha256-a": '{"kind":"ImagePullIntent","image":"shop:1"}',
+    "pulled/sha256-b": '{"kind":"ImagePulledRecord","imageRef":"sha256:b"}',
+    "pulled/sha256-c": '{"kind":"ImagePulledRecord","imageRef":"sha256:c","credentialMapping":{"till":{}}}',
+  };
+
+  async function listKeptRecords(kubeletDirectory: string, hasBundle: boolean): Promise<readonly string[]> {
+    const root = mkdtempSync(join(directory, "pulls-"));
+    const pathOf = (record: string): string => join(root, kubeletDirectory, "image_manager", record);
+    for (const [record, text] of Object.entries(RECORDS)) await Bun.write(pathOf(record), text);
+    mkdirSync(join(root, K0S_IMAGES_DIR), { recursive: true });
+    if (hasBundle) writeFileSync(join(root, K0S_IMAGES_DIR, "shop.tar"), "");
+    expect(await run(`rootfs${script}`, "", root, { CORIUM_ROOT: root }).exited).toBe(0);
+    return Object.keys(RECORDS).filter((record) => existsSync(pathOf(record)));
+  }
+
+  test.each([...KUBELET_DIRECTORIES])("keeps only the records of finished pulls in %s", async (kubeletDirectory) => {
+    expect(await listKeptRecords(kubeletDirectory, true)).toEqual(["pulled/sha256-c"]);
+  });
+
+  test("changes nothing on a node without bundles", async () => {
+    expect(await listKeptRecords(KUBELET_DIRECTORIES[0], false)).toEqual(Object.keys(RECORDS));
+  });
+
+  test.each([...K0S_UNITS])("the script is executable and runs before each start of %s", (unit) => {
+    const dropIn = join(import.meta.dir, `rootfs/usr/lib/systemd/system/${unit}.service.d/50-corium.conf`);
+    expect(readFileSync(dropIn, "utf8")).toContain(`\nExecStartPre=-${script}\n`);
+    expect(statSync(join(import.meta.dir, "rootfs", script)).mode & 0o100).toBe(0o100);
   });
 });
 
