@@ -84,6 +84,8 @@ export interface FirstBootPlan {
   readonly space?: readonly { readonly mountPoint: string; readonly maxFreeBytes: number }[];
   /** The architecture that container images must be built for. Absent on older nodes. */
   readonly architecture?: string;
+  /** Every image that the machine's k0s can use. Present if the document has `images`, except on older nodes. */
+  readonly k0sImages?: readonly string[];
   /** The errors for which the installation or the first boot would refuse the document. */
   readonly problems: readonly Finding[];
   /** Findings about this machine that would not stop it. */

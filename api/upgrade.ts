@@ -119,6 +119,8 @@ export interface StageUpgradeBody {
   readonly retryFailed?: boolean;
   readonly allowDowngrade?: boolean;
   readonly changeVariant?: boolean;
+  /** Set to true to allow a release whose k0s needs images that are not in the node's image bundles. */
+  readonly allowMissingImages?: boolean;
 }
 
 /** The request body of `POST /v1/upgrade/apply`, `/v1/upgrade/rollback` and `/v1/upgrade/kernel-args`. */

@@ -33,7 +33,12 @@ import { buildDebianBase } from "./build/base.ts";
 import { assembleRootTree, type RootImageOptions, buildRootImage } from "./build/image.ts";
 import { buildBootFiles } from "./build/initrd.ts";
 import { fetchIpxeLoaders } from "./build/ipxe.ts";
-import { prepareK0sArtifact, getK0sArtifactVersion, formatK0sSimulatorWarning } from "./build/k0s.ts";
+import {
+  prepareK0sArtifact,
+  getK0sArtifactVersion,
+  listK0sArtifactImages,
+  formatK0sSimulatorWarning,
+} from "./build/k0s.ts";
 import { exportBootloaderFiles, buildIso, buildPxeFiles } from "./build/media.ts";
 import { checkPackageLock, packageLockPathOf, updatePackageLock } from "./build/lock-file.ts";
 import { findOptionRomCaWarning } from "./build/option-rom-ca.ts";
@@ -262,6 +267,7 @@ async function build(): Promise<void> {
     architecture,
     compatible: raucCompatibleOf(architecture, isRelease, keys?.id),
     k0sVersion: getK0sArtifactVersion(k0s, values["k0s-version"]),
+    k0sImages: listK0sArtifactImages(k0s),
     renderVersion: RENDER_VERSION,
     stateSchema: MIGRATIONS.length,
     ...(variant !== undefined && { variant: variant.name }),

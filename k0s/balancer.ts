@@ -49,12 +49,21 @@ export async function probeNodeLocalLb(host: Host): Promise<Result<void, AppErro
 }
 
 /** Returns the controllers that the balancer forwards to, as `HOST:PORT`. */
-export async function readNodeLocalLbBackends(host: Host): Promise<readonly string[]> {
+export const readNodeLocalLbBackends = async (host: Host): Promise<readonly string[]> =>
+  controllersIn(await readCachedProfile(host));
+
+/** Returns the cluster's settings that name images, as this node last got them. Both are undefined before it joins. */
+export async function readCachedImageSettings(host: Host): Promise<Record<"balancer" | "pauseImage", unknown>> {
+  const profile = await readCachedProfile(host);
+  return { balancer: settingOf(profile, "nodeLocalLoadBalancing"), pauseImage: settingOf(profile, "pauseImage") };
+}
+
+async function readCachedProfile(host: Host): Promise<unknown> {
   const text = await host.files.readText(CACHED_PROFILE);
   try {
-    return text.ok ? controllersIn(parse(text.value)) : [];
+    return text.ok ? parse(text.value) : undefined;
   } catch {
-    return [];
+    return undefined;
   }
 }
 

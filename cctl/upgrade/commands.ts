@@ -26,6 +26,7 @@ const STAGE_FLAGS: readonly FlagSpec[] = [
   { name: "retry-failed", help: "Allow a release that previously failed on the node" },
   { name: "allow-downgrade", help: "Allow a release that is older than the running one" },
   { name: "change-variant", help: "Allow another image variant than the running one" },
+  { name: "allow-missing-images", help: "Allow a k0s whose images are not in the node's image bundles" },
 ];
 const TRIAL_FLAGS: readonly FlagSpec[] = [
   { name: "dry-run", help: "Run the checks and show the plan without writing a slot" },
@@ -151,6 +152,7 @@ function parseUpgradeOptions(
       ...(flags.has("retry-failed") ? { retryFailed: true } : {}),
       ...(flags.has("allow-downgrade") ? { allowDowngrade: true } : {}),
       ...(flags.has("change-variant") ? { changeVariant: true } : {}),
+      ...(flags.has("allow-missing-images") ? { allowMissingImages: true } : {}),
     },
     trial: { ...(settle !== undefined && { settleSeconds }), ...(flags.has("no-backup") && { skipBackup: true }) },
     isDryRun: flags.has("dry-run"),

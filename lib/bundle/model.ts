@@ -25,6 +25,8 @@ export const imageReleaseSchema = z.object({
   compatible: z.string(),
   /** The k0s version as `k0s version` prints it. */
   k0sVersion: z.string(),
+  /** Every image that this k0s can use, as `k0s airgap list-images --all` prints them. Earlier releases have no list. */
+  k0sImages: z.array(z.string()).readonly().optional(),
   renderVersion: count,
   stateSchema: count,
   /** The name of an image with added packages, kernel modules or files. The stock image has none. */

@@ -206,6 +206,7 @@ type ListedCode =
   | "mirror"
   | "mirror-parted"
   | "missing"
+  | "missing-images"
   | "missing-layer"
   | "modified"
   | "module"

@@ -68,6 +68,9 @@ function resolveDockerArchive(
   return ok(images);
 }
 
+export const listUsableImageNames = (images: readonly BundledImage[]): readonly string[] =>
+  images.flatMap(({ names, defect }) => (defect === undefined ? names : []));
+
 export const formatImageName = ({ names }: Pick<BundledImage, "names">): string => names[0] ?? "<none>";
 
 /** Attestations and signatures are stored like images, but nothing runs them. */

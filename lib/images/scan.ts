@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import { tapStream } from "../archive/stream.ts";
-import { readTar, type TarEntry } from "../archive/tar-stream.ts";
+import { readTar, type TarEntry, type TarEntryWithOffset } from "../archive/tar-stream.ts";
 import { createTarPadding, TAR_BLOCK_BYTES, TAR_TYPE_FILE, TAR_TYPE_SYMLINK } from "../archive/tar.ts";
 import { type ByteStream, StreamError, streamErrorToResult } from "../core/byte-stream.ts";
 import { formatSize } from "../core/size.ts";
@@ -16,9 +16,14 @@ const MAX_JSON_BYTES = 20 * 1024 * 1024;
 /** This bounds the memory of a scan. It is enough for about 100,000 files, and a large bundle has a few thousand. */
 const MAX_RETAINED_BYTES = 32 * 1024 * 1024;
 const BYTES_PER_ENTRY = 256;
+const MAX_SKIMMED_FILE_BYTES = 1024 * 1024;
+const SKIM_READ_BYTES = 64 * 1024;
 
 /** Fails with the code `tar-truncated` if the archive ends too early, and with `tar` if it is malformed. */
-export async function scanImageArchive(tar: ByteStream): Promise<ScannedArchive> {
+export async function scanImageArchive(
+  tar: ByteStream,
+  scanEntry: (entry: TarEntryWithOffset) => Promise<ArchiveBlob> = scanFile,
+): Promise<ScannedArchive> {
   const files = new Map<string, ArchiveBlob>();
   const symlinks = new Map<string, string>();
   const progress = { readBytes: 0, contentEnd: 0, retainedBytes: 0, hasEnded: false };
@@ -33,7 +38,7 @@ export async function scanImageArchive(tar: ByteStream): Promise<ScannedArchive>
     for await (const entry of readTar(countBytes())) {
       const { name, type, linkName = "" } = entry;
       progress.contentEnd = entry.offset + entry.sizeBytes;
-      const blob = type === TAR_TYPE_FILE ? await scanFile(entry) : undefined;
+      const blob = type === TAR_TYPE_FILE ? await scanEntry(entry) : undefined;
       if (blob !== undefined) files.set(posix.normalize(name), blob);
       if (type === TAR_TYPE_SYMLINK) symlinks.set(name, posix.join(posix.dirname(name), linkName));
       progress.retainedBytes += BYTES_PER_ENTRY + JSON.stringify([name, linkName, blob?.metadata]).length;
@@ -53,6 +58,30 @@ export async function scanImageArchive(tar: ByteStream): Promise<ScannedArchive>
   // The end marker is two blocks of zeros. containerd does without the second one, but fails on a part of it.
   if (bytesAfterLastEntry() > TAR_BLOCK_BYTES && bytesAfterLastEntry() < 2 * TAR_BLOCK_BYTES) throw truncated;
   return { files, symlinks, isEndMarkerMissing: false };
+}
+
+/**
+ * Scans an uncompressed archive that has been verified before, and skips its large files. Those are layers, and an OCI
+ * layout has their digests in their names.
+ */
+export function skimImageArchive(readAt: (offset: number, length: number) => Promise<Uint8Array>) {
+  const zeros = new Uint8Array(MAX_SKIMMED_FILE_BYTES);
+  let skippedEnd = 0;
+  async function* readAroundLayers(): ByteStream {
+    for (let offset = 0; ;) {
+      const chunk =
+        offset < skippedEnd ? zeros.subarray(0, skippedEnd - offset) : await readAt(offset, SKIM_READ_BYTES);
+      if (chunk.length === 0) return;
+      offset += chunk.length;
+      yield chunk;
+    }
+  }
+  return scanImageArchive(readAroundLayers(), async (entry) => {
+    if (entry.sizeBytes <= MAX_SKIMMED_FILE_BYTES || entry.name.endsWith(".json")) return scanFile(entry);
+    skippedEnd = entry.offset + entry.sizeBytes;
+    // The digest of a compressed layer is not compared with the image's configuration.
+    return { digest: `sha256:${posix.basename(entry.name)}`, isCompressed: true };
+  });
 }
 
 async function scanFile({ content, sizeBytes }: TarEntry): Promise<ArchiveBlob> {

@@ -23,6 +23,7 @@ import { checkClusterAcceptsNode } from "./join/query.ts";
 import { checkNoClusterExists } from "./existing-cluster.ts";
 import type { RemoteWait } from "./remote-wait.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import { warnAboutMissingK0sImages } from "../images/k0s-images.ts";
 import { createConfigPartStepExecutor } from "../parts/change.ts";
 
 export interface NodeStepDependencies {
@@ -69,6 +70,7 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
   let isClockAccepted = false;
   let isClusterChecked = false;
   let isStackChecked = false;
+  const partExecutor = createConfigPartStepExecutor(ports.warn);
   return {
     "node:clock": {
       argv: () => [],
@@ -140,7 +142,15 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
       },
     },
     "node:earlier": staleConfigCleanupExecutor,
-    "node:part": createConfigPartStepExecutor(ports.warn),
+    "node:part": {
+      ...partExecutor,
+      run: async (step, context) => {
+        const applied = await partExecutor.run(step, context);
+        if (applied.ok && step.id === "images")
+          await warnAboutMissingK0sImages(context.host, ports.document, ports.warn);
+        return applied;
+      },
+    },
     "node:baseline": {
       argv: () => [],
       check: async (step) => ok(ports.baseline.isRecorded(step) ? "done" : "todo"),

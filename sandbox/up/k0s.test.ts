@@ -3,7 +3,7 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { prepareK0sArtifact } from "../../iso/build/k0s.ts";
+import { listK0sArtifactImages, prepareK0sArtifact } from "../../iso/build/k0s.ts";
 import { computeCacheKey } from "../../iso/build/run.ts";
 import { k0sVersionLock } from "../../k0s/lock.ts";
 import { formatDevUpSummary } from "./summary.ts";
@@ -155,4 +155,13 @@ describe("./dev up", () => {
       /is the k0s simulator.*--k0s sim/,
     );
   });
+});
+
+test("the build takes the list of images from k0s, and fails if k0s prints something else", () => {
+  const listImages = (output: string) =>
+    listK0sArtifactImages(
+      prepareK0sArtifact({ ...buildPaths, source: writeFakeK0s("list", output), takesUnlocked: true }),
+    );
+  expect(listImages("quay.io/a:1\nquay.io/b:2")).toEqual(["quay.io/a:1", "quay.io/b:2"]);
+  for (const output of ["", "Usage: k0s airgap"]) expect(() => listImages(output)).toThrow("no list of images");
 });

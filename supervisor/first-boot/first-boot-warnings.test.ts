@@ -9,6 +9,9 @@ import {
   readFakeBootstrapStatus,
   createFirstBootMachine,
 } from "../../test/support/first-boot.ts";
+import { RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
+import { SAMPLE_K0S_IMAGES, sampleBundleOf } from "../../test/support/fake-images.ts";
+import { sampleListedRelease } from "../../test/support/releases.ts";
 import { runBootstrap } from "./bootstrap.ts";
 
 test("enters service with a warning if a timer fails to start", async () => {
@@ -46,5 +49,17 @@ test("warns about a misspelled corium.* argument and an unused cloud-init source
   expect(readFakeBootstrapStatus(node)?.warnings).toEqual([
     "unknown kernel argument corium.confg, did you mean corium.config?",
     expect.stringContaining("ds=nocloud-net;s=http://192.168.1.9/seed/ on the kernel command line is ignored"),
+  ]);
+});
+
+test("enters service with a warning that names the images of k0s that no bundle has", async () => {
+  const { path, content, sha256 } = sampleBundleOf(SAMPLE_K0S_IMAGES.filter((image) => !image.includes("kube-proxy")));
+  const node = createFirstBootMachine(`role: single\nimages: [{name: k0s, sha256: "${sha256}"}]\n`, {
+    [path]: content,
+    [RELEASE_METADATA_FILE]: JSON.stringify({ ...sampleListedRelease("1.0.0"), k0sImages: SAMPLE_K0S_IMAGES }),
+  });
+  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
+  expect(node.state.events.last(50).filter(({ message }) => message.includes("no image bundle"))).toMatchObject([
+    { severity: "warning", message: expect.stringContaining("bundle: quay.io/k0sproject/kube-proxy:v1.36.3-1; ") },
   ]);
 });

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { ApplyAnswer, EnrollAnswer, FirstBootPlan } from "../../api/wire.ts";
 import { formatFirstBootPlan } from "../../cctl/output/first-boot.ts";
 import { parseDocument } from "../../config/load.ts";
+import { RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -15,6 +16,7 @@ import { blankDisk } from "../../test/support/disks.ts";
 import { fakeApi, readFakeClaimCode } from "../../test/support/fake-api.ts";
 import { SECURE_BOOT_TPM_FILES, addFakeTpmPrograms } from "../../test/support/fake-cryptsetup/system-volumes.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
+import { sampleListedRelease } from "../../test/support/releases.ts";
 import { recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import { createInstallPreflight } from "./installer.ts";
 import { createFirstBootPlanner } from "./preview.ts";
@@ -79,6 +81,14 @@ volumes: {path: /srv/date/volumes}`);
   expect(formatFirstBootPlan(planned, (text) => text)).toContain(
     "volumes.path /srv/date/volumes is on the system disk, not on /srv/data",
   );
+});
+
+test("a dry run lists the images of k0s if the document has image bundles", async () => {
+  const { machine, plan } = await machineWith("live", [disk("A")]);
+  const k0sImages = ["quay.io/k0sproject/pause:1"];
+  machine.host.put(RELEASE_METADATA_FILE, JSON.stringify(sampleListedRelease("1.0.0", { k0sImages })));
+  expect((await plan(INSTALL_ON_A)).k0sImages).toBeUndefined();
+  expect((await plan(`${INSTALL_ON_A}images: [{name: k0s, sha256: ${"a".repeat(64)}}]`)).k0sImages).toEqual(k0sImages);
 });
 
 describe("a dry run with install.encrypt", () => {

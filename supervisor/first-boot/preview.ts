@@ -7,6 +7,7 @@ import { describeDataLocations } from "../../config/data-locations.ts";
 import type { Document } from "../../config/document.ts";
 import { secretNameFromPath } from "../../config/secret-files.ts";
 import { checkResolvedSecret, listSecretFields, type SecretField } from "../../config/secrets.ts";
+import { readImageRelease } from "../../lib/bundle/read-release.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -65,11 +66,13 @@ export function createFirstBootPlanner(services: PreviewServices): FirstBootPlan
         ? previewAvailableDisks(services)
         : previewBootstrap(services, document, secrets, options));
     const { findings, ...disks } = previewed.ok ? previewed.value : toFailedPreview(previewed.error);
+    const k0sImages = document.images && (await readImageRelease(services.host.files))?.k0sImages;
     return {
       isLive,
       willInstall,
       ...disks,
       architecture: await readNodeArchitecture(services.host),
+      ...(k0sImages && { k0sImages }),
       problems: findings.filter(({ severity }) => severity === "error"),
       warnings: findings.filter(({ severity }) => severity === "warning"),
     };

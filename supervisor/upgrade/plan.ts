@@ -36,6 +36,8 @@ interface PlanInput {
   readonly overwritten?: InstalledRelease | undefined;
   readonly isOverwrittenStaged?: boolean;
   readonly kernelArgs?: KernelArgsChange;
+  /** What the operator must know about the images that the new k0s needs. */
+  readonly imageNotice?: string | undefined;
 }
 
 /** The `args` of the running slot and of the slot to try, and the last ones that failed a trial boot. */
@@ -74,6 +76,7 @@ export function planUpgrade(input: PlanInput): UpgradePlan {
     to.stateSchema > from.stateSchema && "the state database schema is extended; the older release can still open it",
     converts === "sqlite" &&
       "the datastore is copied first; if the node rolls back, changes made after the copy are lost",
+    input.imageNotice ?? false,
   ];
   const oneWay = [describeOverwrittenSlot(input), converts !== undefined && IRREVERSIBLE_EFFECTS[converts]];
   return {

@@ -13,6 +13,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { findDocumentErrorsUnderSchema } from "./document-lint.ts";
 import { downloadUpgradeBundle } from "./download.ts";
+import { checkReleaseImages } from "./images.ts";
 import type { UpgradeBundleInboxDependencies } from "./inbox.ts";
 import { readPersistentKernelArgs } from "./inspect.ts";
 import type { OsUpgradeStartOptions, UpgradeStartResult, UpgradeDependencies } from "./model.ts";
@@ -105,6 +106,8 @@ async function checkBundleFits(
     const hint = "change these fields with `cctl apply` first";
     return fail("document", `this node's document is not valid for release ${release.version}`, { details, hint });
   }
+  const images = await checkReleaseImages(ports.host, { document, from: booted.release, to: release }, consent);
+  if (!images.ok) return images;
   const slots = await findSlotDevices(ports);
   if (!slots.ok) return slots;
   for (const [kind, bytes] of [
@@ -117,7 +120,7 @@ async function checkBundleFits(
     return fail("no-room", message, { hint: "create a backup, reinstall from the newer ISO, then restore the backup" });
   }
   const overwritten = releases.isStaged ? undefined : other.release;
-  const plan = planUpgrade({ document, from: booted.release, to: release, overwritten });
+  const plan = planUpgrade({ document, from: booted.release, to: release, overwritten, imageNotice: images.value });
   const isStaged =
     releases.isStaged &&
     other.release?.digest === release.digest &&

@@ -6,7 +6,9 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { join } from "node:path";
+import { withoutImageTag } from "../../k0s/images/select.ts";
 import { testNeeding } from "../runner/needs.ts";
+import { SAMPLE_K0S_IMAGES } from "../support/fake-images.ts";
 import { usesRealK0s, createK0sUnderTest } from "./program.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -20,6 +22,13 @@ describe("exit codes and texts", () => {
     const result = await k0s.run(["version"]);
     expect(result).toMatchObject({ exitCode: 0, stderr: "" });
     expect(result.stdout).toMatch(/^v\d+\.\d+\.\d+(?:-\w+(?:\.\d+)?)?\+k0s\.\d+(?:-sim)?\n$/);
+  });
+  test("airgap list-images --all prints the images that k0s/images/select.ts knows, one on each line", async () => {
+    const stdin = "apiVersion: k0s.k0sproject.io/v1beta1\nkind: ClusterConfig\n";
+    const { stdout } = await k0s.run(["airgap", "list-images", "--all", "--config", "-"], { stdin });
+    expect(SAMPLE_K0S_IMAGES.map(withoutImageTag)).toEqual(
+      expect.arrayContaining(stdout.trimEnd().split("\n").map(withoutImageTag)),
+    );
   });
   testNeeding(["the stand-in"], "the simulator identifies itself in its version and help", async () => {
     expect((await k0s.run(["version"])).stdout).toContain("-sim");

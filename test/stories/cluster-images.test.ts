@@ -6,7 +6,12 @@ import { join } from "node:path";
 import { listImageBundles } from "../../provision/images/store.ts";
 import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
-import { fakeImageBundlePrograms, sampleImageBundle } from "../support/fake-images.ts";
+import {
+  fakeImageBundlePrograms,
+  SAMPLE_K0S_IMAGES,
+  sampleBundleOf,
+  sampleImageBundle,
+} from "../support/fake-images.ts";
 import { type ClusterSite, createClusterSite } from "./cluster-site.ts";
 
 setDefaultTimeout(300_000);
@@ -62,6 +67,18 @@ test("a new machine and one in service get their bundles, whatever the files are
   const changed = await apply([shop, till]);
   expect(changed.status, changed.all).toBe(0);
   expect(await listBundles(K0S_IMAGES_DIR)).toContain("till");
+});
+
+test("the plan names the images of k0s that a new machine's bundles lack", async () => {
+  const firstBoot = { isLive: false, willInstall: false, disks: [], problems: [], warnings: [] };
+  Object.assign(site.node("w1").services, {
+    planFirstBoot: async () => ({ ...firstBoot, k0sImages: SAMPLE_K0S_IMAGES }),
+  });
+  const partial = sampleBundleOf(SAMPLE_K0S_IMAGES.filter((image) => !/coredns|calico/.test(image)));
+  putBundle("k0s.tar", partial);
+  const planned = await apply([partial], "--dry-run");
+  expect(planned.status, planned.all).toBe(0);
+  expect(planned.out).toContain("in no image bundle: quay.io/k0sproject/coredns:1.14.6-k0s.0; ");
 });
 
 test("the plan is refused if a bundle is neither on its machine nor at hand", async () => {

@@ -1,4 +1,6 @@
 /** Image bundles for tests: builders for both archive formats, and fake programs that copy and sync files. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { createTarPadding, renderTarHeader, TAR_TYPE_FILE, TAR_TYPE_SYMLINK } from "../../lib/archive/tar.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { FakeProgram } from "./fake-host.ts";
@@ -85,6 +87,21 @@ export function sampleImageBundle(name: string, layer = `layers of ${name}`) {
   const content = packArchive(dockerArchiveFiles({ tags: [`${name}:1`], layer })).toString();
   const sha256 = sha256Of(content);
   return { name, content, sha256, path: `/var/lib/k0s/images/${name}-${sha256}.tar` };
+}
+
+/** What `k0s airgap list-images --all` of k0s 1.36.3 printed. */
+export const SAMPLE_K0S_IMAGES: readonly string[] = readFileSync(
+  join(import.meta.dir, "../../k0s/testdata/airgap-list-images-all.txt"),
+  "utf8",
+)
+  .trimEnd()
+  .split("\n");
+
+/** Returns a bundle with images of these names. */
+export function sampleBundleOf(tags: readonly string[], architecture = "amd64") {
+  const content = packArchive(dockerArchiveFiles({ tags, architecture })).toString();
+  const sha256 = sha256Of(content);
+  return { name: "k0s", content, sha256, path: `/var/lib/k0s/images/k0s-${sha256}.tar` };
 }
 
 const absent = { exitCode: 1, stderr: "No such file or directory\n" };

@@ -1,9 +1,11 @@
 /** Finds the image bundles that machines lack in the directory `images` next to the cluster file. */
 import { join } from "node:path";
+import { buildClusterSpec, describeMissingK0sImages } from "../../../k0s/images/select.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { collectResults, err, ok } from "../../../lib/core/result.ts";
 import { type ImageBundle, isSameImageBundle, listImageBundlesToUpload } from "../../../lib/images/bundle.ts";
 import { unusableBundleError } from "../../../lib/images/check.ts";
+import { listUsableImageNames } from "../../../lib/images/resolve.ts";
 import { type BundleFile, bundleNameFromPath } from "../../actions/push-images.ts";
 import { DEFAULT_ARCHITECTURE, checkBundleFile } from "../../commands/images-check.ts";
 import type { Known } from "../../engine/model.ts";
@@ -29,13 +31,32 @@ export async function findImageBundles(
     const kept = one.action === "replace" ? [] : bundles.filter(({ state }) => state !== "partial");
     const missing = wanted.filter((bundle) => !kept.some((each) => isSameImageBundle(each, bundle)));
     const found = await Promise.all(missing.map((bundle) => findBundleFile(session, one, bundle, architecture)));
+    const files = found.flatMap((file) => (file.ok ? file.value : []));
     return ok({
-      ...one,
-      bundles: found.flatMap((file) => (file.ok ? file.value : [])),
+      ...withK0sImageWarning(one, files, machines),
+      bundles: files,
       problems: [...one.problems, ...found.flatMap((file) => (file.ok ? [] : problemFromError(file.error)))],
     });
   });
   return collectResults(planned);
+}
+
+/** Adds k0s's missing images to the plan of a first boot. If cctl has not read all bundles, the machine reports them. */
+function withK0sImageWarning(
+  one: PlannedMachine,
+  files: readonly BundleFile[],
+  machines: readonly PlannedMachine[],
+): PlannedMachine {
+  const { answer, document } = one;
+  const firstBoot = answer?.firstBoot;
+  const controller = [one, ...machines].find((each) => each.document.role !== "worker");
+  if (!answer || !firstBoot?.k0sImages || !controller || files.length !== document.images?.length) return one;
+  const node = { document, spec: buildClusterSpec(controller.document) };
+  const bundled = listUsableImageNames(files.flatMap(({ images }) => images));
+  const message = describeMissingK0sImages(firstBoot.k0sImages, node, bundled);
+  if (message === undefined) return one;
+  const warning = { severity: "warning", code: "missing-images", path: "images", message } as const;
+  return { ...one, answer: { ...answer, firstBoot: { ...firstBoot, warnings: [...firstBoot.warnings, warning] } } };
 }
 
 function listNewBundles({ action, document, current }: PlannedMachine): readonly ImageBundle[] {

@@ -25,6 +25,7 @@ const CONSENTS = {
   retryFailed: "if true, allow a release that previously failed on this node or was rolled back",
   allowDowngrade: "if true, allow a release older than the running one",
   changeVariant: "if true, allow another image variant than the running one",
+  allowMissingImages: "if true, allow a release whose k0s needs images that are not in the node's image bundles",
 } as const;
 const consent = (name: keyof typeof CONSENTS) => z.boolean().exactOptional().meta({ description: CONSENTS[name] });
 
@@ -41,6 +42,7 @@ const stageSchema = z.strictObject({
   retryFailed: consent("retryFailed"),
   allowDowngrade: consent("allowDowngrade"),
   changeVariant: consent("changeVariant"),
+  allowMissingImages: consent("allowMissingImages"),
 });
 
 const trialSchema = z.strictObject({

@@ -82,6 +82,9 @@ async function main(argv: readonly string[]): Promise<number> {
       parsePflags([], rest);
       out(`${SIM_VERSION}\n`);
       return 0;
+    case "airgap":
+      out((await import("./airgap.ts")).runSimAirgapCommand(rest));
+      return 0;
     case "config":
       await configCommand(rest);
       return 0;

@@ -1,0 +1,125 @@
+/** Selects the images of k0s that a node needs, and compares them with the images in its bundles. */
+import type { Document } from "../../config/document.ts";
+import { buildClusterConfig } from "../cluster-config.ts";
+import { valueAt } from "../merge.ts";
+
+/** A node that runs pods, and the `spec` of its cluster's k0s configuration. */
+export interface ImageConsumer {
+  readonly document: Document;
+  readonly spec: unknown;
+}
+
+interface Component {
+  /** The path in `spec` that can name another image or version. */
+  readonly setting: string;
+  readonly isUsed?: (node: ImageConsumer) => boolean;
+}
+
+const BALANCER = "network.nodeLocalLoadBalancing";
+
+const readSetting = ({ spec }: ImageConsumer, path: string): unknown => valueAt(spec, path.split("."));
+
+function readText(node: ImageConsumer, path: string): string | undefined {
+  const value = readSetting(node, path);
+  return typeof value === "string" && value !== "" ? value : undefined;
+}
+
+const usesCni = (name: string) => (node: ImageConsumer) => readText(node, "network.provider") === name;
+
+const usesBalancer = (type: string) => (node: ImageConsumer) =>
+  readSetting(node, `${BALANCER}.enabled`) === true && (readText(node, `${BALANCER}.type`) ?? "EnvoyProxy") === type;
+
+/** The keys are the last part of the images' names. An image that a later k0s adds counts as needed. */
+const COMPONENTS: Readonly<Record<string, Component>> = {
+  pause: { setting: "images.pause" },
+  coredns: { setting: "images.coredns" },
+  "metrics-server": { setting: "images.metricsserver" },
+  "apiserver-network-proxy-agent": {
+    setting: "images.konnectivity",
+    isUsed: ({ document }) => document.role !== "single",
+  },
+  "kube-proxy": {
+    setting: "images.kubeproxy",
+    isUsed: (node) => readSetting(node, "network.kubeProxy.disabled") !== true,
+  },
+  // Only a flag that Corium never passes turns the push gateway on.
+  "pushgateway-ttl": { setting: "images.pushgateway", isUsed: () => false },
+  "kube-router": { setting: "images.kuberouter.cni", isUsed: usesCni("kuberouter") },
+  "cni-node": { setting: "images.kuberouter.cniInstaller", isUsed: usesCni("kuberouter") },
+  "calico-cni": { setting: "images.calico.cni", isUsed: usesCni("calico") },
+  "calico-node": { setting: "images.calico.node", isUsed: usesCni("calico") },
+  "calico-kube-controllers": { setting: "images.calico.kubecontrollers", isUsed: usesCni("calico") },
+  "envoy-distroless": { setting: `${BALANCER}.envoyProxy.image`, isUsed: usesBalancer("EnvoyProxy") },
+  traefik: { setting: `${BALANCER}.traefik.image`, isUsed: usesBalancer("Traefik") },
+};
+
+export const withoutImageTag = (image: string): string => image.replace(/(:[^:/@]+)?(@.*)?$/, "");
+
+/** The first part of a name is a registry only if it looks like a host. */
+const findRegistry = (image: string): string | undefined => /^(localhost|[^/]*[.:][^/]*)\//.exec(image)?.[1];
+
+/** Drops a digest, and the parts of a name on Docker Hub that `docker save` omits. */
+const normalizeImage = (image: string): string => image.replace(/^docker\.io\/(library\/)?|@.*/g, "");
+
+function moveToRepository(name: string, repository: string | undefined): string {
+  if (repository === undefined || name.startsWith(repository)) return name;
+  const registry = findRegistry(name);
+  return registry === undefined ? `${repository}/${name}` : repository + name.slice(registry.length);
+}
+
+/** Returns the `spec` that a document renders. That of a worker is complete only in the choice of the CNI. */
+export const buildClusterSpec = (document: Document): unknown => buildClusterConfig(document, {})["spec"];
+
+/** Selects from a release's `k0sImages` those that the node can be asked to run, by the names that its cluster uses. */
+export function selectK0sImages(k0sImages: readonly string[], node: ImageConsumer): readonly string[] {
+  const repository = readText(node, "images.repository");
+  return k0sImages.flatMap((image) => {
+    const name = withoutImageTag(image);
+    const component = COMPONENTS[name.slice(name.lastIndexOf("/") + 1)];
+    if (component === undefined) return moveToRepository(image, repository);
+    if (component.isUsed?.(node) === false) return [];
+    const version = readText(node, `${component.setting}.version`) ?? image.slice(name.length + 1);
+    return `${moveToRepository(readText(node, `${component.setting}.image`) ?? name, repository)}:${version}`;
+  });
+}
+
+export interface K0sImageComparison {
+  /** The needed images that are in no bundle, except for those that the node pulls from a mirror in `registries`. */
+  readonly missing: readonly string[];
+  /**
+   * True if the node depends on its bundles for k0s's images: they hold one of them in some version, or pulls are
+   * forbidden. Otherwise the bundles are for applications only.
+   */
+  readonly isOffline: boolean;
+}
+
+export function compareK0sImages(
+  k0sImages: readonly string[],
+  node: ImageConsumer,
+  bundled: readonly string[],
+): K0sImageComparison {
+  const needed = selectK0sImages(k0sImages, node);
+  const present = new Set(bundled.map(normalizeImage));
+  const presentNames = new Set([...present].map(withoutImageTag));
+  const mayPull = readText(node, "images.default_pull_policy") !== "Never";
+  const mirrored = (node.document.registries ?? []).flatMap(({ host, mirrors = [] }) =>
+    mirrors.length > 0 ? host : [],
+  );
+  const isMirrored = (image: string): boolean => mayPull && mirrored.includes(findRegistry(image) ?? "docker.io");
+  return {
+    missing: needed.filter((image) => !present.has(normalizeImage(image)) && !isMirrored(image)),
+    isOffline: !mayPull || needed.some((image) => presentNames.has(withoutImageTag(normalizeImage(image)))),
+  };
+}
+
+/** Returns the warning for a first boot whose bundles lack images of k0s, or undefined if there is no reason for one. */
+export function describeMissingK0sImages(
+  k0sImages: readonly string[],
+  node: ImageConsumer,
+  bundled: readonly string[],
+): string | undefined {
+  const { missing, isOffline } = compareK0sImages(k0sImages, node, bundled);
+  const hasOwnRegistry = readText(node, "images.repository") !== undefined;
+  if (missing.length === 0 || (hasOwnRegistry && !isOffline)) return undefined;
+  return `k0s needs images that are in no image bundle: ${missing.join(", ")}; unless the node can pull them, add a bundle that has them`;
+}
