@@ -10,45 +10,45 @@ export interface ImageConsumer {
 }
 
 interface Component {
-  /** The path in `spec` that can name another image or version. */
+  /** The path in the configuration that can name another image or version. */
   readonly setting: string;
   readonly isUsed?: (node: ImageConsumer) => boolean;
 }
 
-const BALANCER = "network.nodeLocalLoadBalancing";
+const BALANCER = "spec.network.nodeLocalLoadBalancing";
 
-const readSetting = ({ spec }: ImageConsumer, path: string): unknown => valueAt(spec, path.split("."));
+const readSetting = ({ spec }: ImageConsumer, path: string): unknown => valueAt({ spec }, path.split("."));
 
 function readText(node: ImageConsumer, path: string): string | undefined {
   const value = readSetting(node, path);
   return typeof value === "string" && value !== "" ? value : undefined;
 }
 
-const usesCni = (name: string) => (node: ImageConsumer) => readText(node, "network.provider") === name;
+const usesCni = (name: string) => (node: ImageConsumer) => readText(node, "spec.network.provider") === name;
 
 const usesBalancer = (type: string) => (node: ImageConsumer) =>
   readSetting(node, `${BALANCER}.enabled`) === true && (readText(node, `${BALANCER}.type`) ?? "EnvoyProxy") === type;
 
 /** The keys are the last part of the images' names. An image that a later k0s adds counts as needed. */
 const COMPONENTS: Readonly<Record<string, Component>> = {
-  pause: { setting: "images.pause" },
-  coredns: { setting: "images.coredns" },
-  "metrics-server": { setting: "images.metricsserver" },
+  pause: { setting: "spec.images.pause" },
+  coredns: { setting: "spec.images.coredns" },
+  "metrics-server": { setting: "spec.images.metricsserver" },
   "apiserver-network-proxy-agent": {
-    setting: "images.konnectivity",
+    setting: "spec.images.konnectivity",
     isUsed: ({ document }) => document.role !== "single",
   },
   "kube-proxy": {
-    setting: "images.kubeproxy",
-    isUsed: (node) => readSetting(node, "network.kubeProxy.disabled") !== true,
+    setting: "spec.images.kubeproxy",
+    isUsed: (node) => readSetting(node, "spec.network.kubeProxy.disabled") !== true,
   },
   // Only a flag that Corium never passes turns the push gateway on.
-  "pushgateway-ttl": { setting: "images.pushgateway", isUsed: () => false },
-  "kube-router": { setting: "images.kuberouter.cni", isUsed: usesCni("kuberouter") },
-  "cni-node": { setting: "images.kuberouter.cniInstaller", isUsed: usesCni("kuberouter") },
-  "calico-cni": { setting: "images.calico.cni", isUsed: usesCni("calico") },
-  "calico-node": { setting: "images.calico.node", isUsed: usesCni("calico") },
-  "calico-kube-controllers": { setting: "images.calico.kubecontrollers", isUsed: usesCni("calico") },
+  "pushgateway-ttl": { setting: "spec.images.pushgateway", isUsed: () => false },
+  "kube-router": { setting: "spec.images.kuberouter.cni", isUsed: usesCni("kuberouter") },
+  "cni-node": { setting: "spec.images.kuberouter.cniInstaller", isUsed: usesCni("kuberouter") },
+  "calico-cni": { setting: "spec.images.calico.cni", isUsed: usesCni("calico") },
+  "calico-node": { setting: "spec.images.calico.node", isUsed: usesCni("calico") },
+  "calico-kube-controllers": { setting: "spec.images.calico.kubecontrollers", isUsed: usesCni("calico") },
   "envoy-distroless": { setting: `${BALANCER}.envoyProxy.image`, isUsed: usesBalancer("EnvoyProxy") },
   traefik: { setting: `${BALANCER}.traefik.image`, isUsed: usesBalancer("Traefik") },
 };
@@ -72,7 +72,7 @@ export const buildClusterSpec = (document: Document): unknown => buildClusterCon
 
 /** Selects from a release's `k0sImages` those that the node can be asked to run, by the names that its cluster uses. */
 export function selectK0sImages(k0sImages: readonly string[], node: ImageConsumer): readonly string[] {
-  const repository = readText(node, "images.repository");
+  const repository = readText(node, "spec.images.repository");
   return k0sImages.flatMap((image) => {
     const name = withoutImageTag(image);
     const component = COMPONENTS[name.slice(name.lastIndexOf("/") + 1)];
@@ -101,7 +101,7 @@ export function compareK0sImages(
   const needed = selectK0sImages(k0sImages, node);
   const present = new Set(bundled.map(normalizeImage));
   const presentNames = new Set([...present].map(withoutImageTag));
-  const mayPull = readText(node, "images.default_pull_policy") !== "Never";
+  const mayPull = readText(node, "spec.images.default_pull_policy") !== "Never";
   const mirrored = (node.document.registries ?? []).flatMap(({ host, mirrors = [] }) =>
     mirrors.length > 0 ? host : [],
   );
@@ -119,7 +119,7 @@ export function describeMissingK0sImages(
   bundled: readonly string[],
 ): string | undefined {
   const { missing, isOffline } = compareK0sImages(k0sImages, node, bundled);
-  const hasOwnRegistry = readText(node, "images.repository") !== undefined;
+  const hasOwnRegistry = readText(node, "spec.images.repository") !== undefined;
   if (missing.length === 0 || (hasOwnRegistry && !isOffline)) return undefined;
   return `k0s needs images that are in no image bundle: ${missing.join(", ")}; unless the node can pull them, add a bundle that has them`;
 }
