@@ -76,7 +76,7 @@ export function planUpgrade(input: PlanInput): UpgradePlan {
     to.stateSchema > from.stateSchema && "the state database schema is extended; the older release can still open it",
     converts === "sqlite" &&
       "the datastore is copied first; if the node rolls back, changes made after the copy are lost",
-    input.imageNotice ?? false,
+    input.imageNotice !== undefined && input.imageNotice,
   ];
   const oneWay = [describeOverwrittenSlot(input), converts !== undefined && IRREVERSIBLE_EFFECTS[converts]];
   return {
