@@ -87,6 +87,8 @@ export interface FirstBootPlan {
   readonly architecture?: string;
   /** Present if a controller that joins has reached its cluster, and brings the next minor version of k0s. */
   readonly k0s?: K0sChange;
+  /** Every image that the machine's k0s can use. Present if the document has `images`, except on older nodes. */
+  readonly k0sImages?: readonly string[];
   /** The errors for which the installation or the first boot would refuse the document. */
   readonly problems: readonly Finding[];
   /** Findings about this machine that would not stop it. */
