@@ -20,7 +20,6 @@ import { downloadNewestBackup, prepareBackupBlock, startBucket } from "./dead-si
 import { expectRowsKept, readCommittedRows, renderPostgresManifest } from "./dead-site/postgres.ts";
 
 const SLOW_LINK_BYTES_PER_SECOND = 10e6 / 8;
-const RESTORE_TIMEOUT_MS = 900_000;
 const BUNDLE = "images/postgres.tar";
 const SAFE_PLACE = ["operator-ca.key", "operator-ca.pem", "backups.key"];
 
@@ -78,7 +77,6 @@ async function restoreWithOneCommand(site: LifeSite): Promise<void> {
     site.lab.operator,
     [...CLUSTER_APPLY, "--restore"],
     replies,
-    RESTORE_TIMEOUT_MS,
   );
   expect([exitCode, unused, output.match(/plan for cluster/g)?.length]).toEqual([0, [], 1]);
   for (const name of listNames(site)) expect(output).toContain(`default/db-${name}: will be restored from the copy of`);

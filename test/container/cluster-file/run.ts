@@ -1,5 +1,7 @@
 /** Runs cctl as a process that a test can watch, answer and kill. Its output goes to the test's log as it arrives. */
 import type { TestCctlUser } from "../../../sandbox/qemu/node.ts";
+import { isPrerequisiteMet } from "../../runner/needs.ts";
+import { NEEDS_REAL_PODS } from "../harness/workload.ts";
 
 export interface CctlRun {
   readonly process: Bun.Subprocess;
@@ -14,8 +16,8 @@ export interface PromptReply {
   readonly keys: string;
 }
 
-/** The limit ends a cctl that waits at a prompt which the test does not expect. */
-const RUN_TIMEOUT_MS = 540_000;
+/** The limit ends a cctl that waits at a prompt which the test does not expect. Real nodes take much longer to join. */
+const RUN_TIMEOUT_MS = isPrerequisiteMet(NEEDS_REAL_PODS) ? 1_080_000 : 540_000;
 
 function createTranscript(argv: readonly string[]) {
   const startedMs = performance.now();
@@ -63,7 +65,6 @@ export async function runCctlOnTerminal(
   { launch, directory }: TestCctlUser,
   argv: readonly string[],
   replies: readonly PromptReply[],
-  timeoutMs = RUN_TIMEOUT_MS,
 ): Promise<{ readonly exitCode: number; readonly output: string; readonly unused: readonly PromptReply[] }> {
   const transcript = createTranscript(argv);
   const unused = [...replies];
@@ -72,7 +73,7 @@ export async function runCctlOnTerminal(
   const child = Bun.spawn([...launch.command, ...argv], {
     cwd: directory,
     env: { ...launch.env, TERM: "xterm" },
-    timeout: timeoutMs,
+    timeout: RUN_TIMEOUT_MS,
     terminal: {
       cols: 200,
       data: (terminal, bytes) => {

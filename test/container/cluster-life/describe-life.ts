@@ -31,6 +31,6 @@ export function describeLife(
 
 /** Declares a group in which every step needs a real k0s. Such a step may restart each controller several times. */
 export function describeRealLife(title: string, declare: (step: DeclareStep) => void): void {
-  if (isPrerequisiteMet(NEEDS_REAL_PODS)) describeLife(title, declare, 2 * FIRST_BOOT_TIMEOUT_MS);
+  if (isPrerequisiteMet(NEEDS_REAL_PODS)) describeLife(title, declare, 3 * FIRST_BOOT_TIMEOUT_MS);
   else describe(title, () => declare((name) => testNeeding([NEEDS_REAL_PODS], name, () => undefined)));
 }
