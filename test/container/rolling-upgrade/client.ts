@@ -100,9 +100,13 @@ export async function whileClientRuns<T>(site: Site, work: () => Promise<T>): Pr
     keepSending("API requests", stop.signal, callApi),
     hasPods ? keepSending("writes to the claim", stop.signal, order) : undefined,
   ];
-  const result = await work()
-    .finally(waitUntilServed)
-    .finally(() => stop.abort());
+  let result: T;
+  try {
+    result = await work();
+    await waitUntilServed();
+  } finally {
+    stop.abort();
+  }
   expect(await calls).not.toBeEmpty();
   if (writes === undefined) return result;
   const acknowledged = await writes;
