@@ -1,7 +1,7 @@
 /**
  * k0s's ClusterConfig schema and a small validator for it.
- * cluster-config.schema.json is derived from the CRD of k0s v1.36.3+k0s.2 (Apache-2.0, github.com/k0sproject/k0s,
- * static/_crds/k0s), with the checks from its Go code added. It is deliberately stricter than k0s:
+ * `./dev k0s add` generates cluster-config.schema.json from k0s's CRD (Apache-2.0, github.com/k0sproject/k0s) and from
+ * iso/build/k0s-versions/schema-rules.ts. It is deliberately stricter than k0s:
  * `additionalProperties` is false everywhere, and `x-k0s-rejects-unknown` says what k0s does with an unknown key.
  */
 import clusterConfigSchema from "./cluster-config.schema.json" with { type: "json" };

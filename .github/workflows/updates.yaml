@@ -19,12 +19,11 @@ jobs:
       - uses: actions/checkout@v4
       - run: sudo env "PATH=$PATH" ./dev image ${{ matrix.options }} --k0s sim --update-lock --root-only
       - run: git diff --exit-code iso
+  # This job fails for a patch release of a locked minor version. It only mentions a newer minor version.
   k0s:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
-      - env:
-          GH_TOKEN: ${{ github.token }}
-        run: |
-          gh release list --repo k0sproject/k0s --exclude-pre-releases --json tagName --jq '.[].tagName' >releases
-          diff <(jq -r .default k0s/k0s.lock.json) <(sort --version-sort releases | tail -n 1)
+      - run: ./dev k0s outdated | tee -a "$GITHUB_STEP_SUMMARY"
+        # Naming the shell turns on pipefail.
+        shell: bash
