@@ -1,6 +1,7 @@
 /** Parses the command line of `./dev release`. */
 import { statSync } from "node:fs";
 import { parseArgs } from "node:util";
+import { k0sVersionLock } from "../../../k0s/lock.ts";
 import { type Architecture, ARCHITECTURE_NAMES } from "../../../lib/core/architecture.ts";
 import { readElfArchitecture } from "../elf.ts";
 import { parseArchitectureOption } from "../emulation.ts";
@@ -14,6 +15,7 @@ Builds every file of a release, for amd64 and arm64, into one directory.
   --signing-key FILE    sign the bundle, the index and the checksums with this unencrypted PEM key
   --signing-cert FILE   the key's certificate, followed by any intermediate CAs
   --keyring FILE        make the image also trust these certificates
+  --k0s-version VERSION use this version from k0s/k0s.lock.json instead of its default
   --k0s FILE            use a local copy of the locked k0s instead of downloading it; repeat it for each architecture
   --rehearsal           build a development version, with any k0s or the simulator; the default key is out/signing
   --arch amd64|arm64    rehearse only this architecture
@@ -43,7 +45,7 @@ export function parseReleaseOptions(args: readonly string[]): ReleaseOptions | u
   const files = assignK0sFiles(k0s, rehearsal);
   // A rehearsal that is given a k0s is meant to work without a download.
   const fallback = rehearsal && k0s.length > 0 && !k0s.includes("download") ? "sim" : "download";
-  const passed = (["signing-key", "signing-cert", "keyring"] as const).flatMap((name) =>
+  const passed = (["signing-key", "signing-cert", "keyring", "k0s-version"] as const).flatMap((name) =>
     values[name] === undefined ? [] : [`--${name}=${values[name]}`],
   );
   const argsFor = (architecture: Architecture): readonly string[] => [
@@ -58,6 +60,11 @@ export function parseReleaseOptions(args: readonly string[]): ReleaseOptions | u
     if (!architectures.includes(architecture))
       throw new BuildError(`--k0s ${file}: this file is for ${architecture}, but --arch is ${arch}`);
   }
+  const version = values["k0s-version"];
+  // The image build checks this too, but only after the other architecture has taken its time.
+  const unlocked = architectures.find((name) => version !== undefined && !k0sVersionLock.versions[version]?.[name]);
+  if (unlocked !== undefined)
+    throw new BuildError(`k0s ${version} for ${unlocked} is not in k0s/k0s.lock.json; run: ./dev k0s add ${version}`);
   const imageArgs = new Map(architectures.map((architecture) => [architecture, argsFor(architecture)]));
   return { isRehearsal: rehearsal, key, certificate, out, imageArgs };
 }
@@ -90,6 +97,7 @@ function parseOrThrow(args: readonly string[]) {
     k0s: { ...text, multiple: true } as const,
     "signing-key": text,
     "signing-cert": text,
+    "k0s-version": text,
     keyring: text,
     out: text,
   };

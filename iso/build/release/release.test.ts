@@ -2,7 +2,8 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { appendFileSync, copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { HOST_ARCHITECTURE } from "../../../lib/core/architecture.ts";
+import { k0sVersionLock } from "../../../k0s/lock.ts";
+import { ARCHITECTURE_NAMES, HOST_ARCHITECTURE } from "../../../lib/core/architecture.ts";
 import { version } from "../../../lib/core/version.ts";
 import { readBuildVersion } from "../../compile.ts";
 import { ensureDevelopmentSigner } from "../signing.ts";
@@ -25,6 +26,7 @@ test.each([
   [["--rehearsal", "--k0s", "/"], "--k0s /: no such file"],
   [["--rehearsal", "--k0s", "/etc/passwd"], "expected a Linux program for amd64 or arm64"],
   [["--rehearsal", "--k0s", "/bin/sh", "--k0s", "/bin/ls"], "/bin/sh is already the k0s for"],
+  [[...SIGNED, "--k0s-version", "v1.20.0+k0s.0"], "is not in k0s/k0s.lock.json; run: ./dev k0s add v1.20.0+k0s.0"],
   [[...SIGNED, "--dev-shell"], "usage: ./dev release"],
 ])("refuses the options %j", (args, message) => {
   expect(() => parseReleaseOptions(args)).toThrow(message);
@@ -38,6 +40,16 @@ test("a release has both architectures, and only a rehearsal builds development 
   expect(imageArgsOf("--rehearsal", "--k0s", "sim", "--arch", "AArch64")).toEqual({
     arm64: ["--arch=arm64", "--unlocked-k0s", "--k0s=sim"],
   });
+});
+
+test("passes any locked k0s version to the image build, for each architecture that the lock has", () => {
+  for (const [k0sVersion, hashes] of Object.entries(k0sVersionLock.versions)) {
+    for (const arch of ARCHITECTURE_NAMES) {
+      const parse = () => imageArgsOf("--rehearsal", "--arch", arch, "--k0s-version", k0sVersion)[arch];
+      if (arch in hashes) expect(parse()).toContain(`--k0s-version=${k0sVersion}`);
+      else expect(parse).toThrow(`for ${arch} is not in`);
+    }
+  }
 });
 
 test("a k0s file goes to its own architecture; the other gets the simulator only in a rehearsal", () => {
