@@ -65,8 +65,9 @@ describe("k0s's objects", () => {
     const isEnabled = () => isNodeLocalLbEnabled(host, version, ADMIN_KUBECONFIG_PATH);
     await until("the ConfigMap", async () => (await isEnabled()) === false, WAIT);
     const name = `worker-config-default-${/\d+\.\d+/.exec(version)?.[0]}`;
-    const addresses = await get("configmap", name, "-n", "kube-system", "-o", "jsonpath={.data.apiServerAddresses}");
-    expect(parse(addresses)).toEqual([expect.stringMatching(/:6443$/)]);
+    const read = () => get("configmap", name, "-n", "kube-system", "-o", "jsonpath={.data.apiServerAddresses}");
+    // k0s may write the ConfigMap before it knows any address.
+    await until("one controller's address", async () => /^\["[^"]+:6443"\]$/.test(await read()), WAIT);
   });
   testNeeding(NEEDS, "each controller has an EtcdMember with its peer address", async () => {
     const members = "jsonpath={.items[*].metadata.name} {.items[*].status.peerAddress}";
