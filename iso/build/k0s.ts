@@ -70,17 +70,19 @@ export function getK0sArtifactVersion({ name, tree }: K0sArtifact, version = k0s
 }
 
 /** Asks k0s for every image that it can use. The default configuration keeps the build host's k0s.yaml out of it. */
-export function listK0sArtifactImages({ name, tree }: K0sArtifact): readonly string[] {
-  if (name === "none") return [];
-  const output = runBuildTool([join(tree, "usr/bin/k0s"), "airgap", "list-images", "--all", "--config", "-"], {
+export function listK0sImages(binary: string): readonly string[] {
+  const output = runBuildTool([binary, "airgap", "list-images", "--all", "--config", "-"], {
     input: "apiVersion: k0s.k0sproject.io/v1beta1\nkind: ClusterConfig\n",
     env: { K0S_SIM_BUN: process.execPath },
   });
   const images = output.split("\n").filter((line) => line !== "");
   if (images.length === 0 || !images.every((image) => /^\S+\/\S+:\S+$/.test(image)))
-    throw new BuildError(`k0s airgap list-images printed no list of images:\n${output}`);
+    throw new BuildError(`expected one image per line from ${binary} airgap list-images, got: ${output.trim()}`);
   return images;
 }
+
+export const listK0sArtifactImages = ({ name, tree }: K0sArtifact): readonly string[] =>
+  name === "none" ? [] : listK0sImages(join(tree, "usr/bin/k0s"));
 
 export function formatK0sSimulatorWarning(): string {
   const line = "*".repeat(78);

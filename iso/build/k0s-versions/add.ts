@@ -3,9 +3,10 @@ import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type K0sLock, k0sLockSchema } from "../../../k0s/lock.ts";
 import type { PlainMap } from "../../../k0s/merge.ts";
-import { compareK0sVersions } from "../../../lib/bundle/index-select.ts";
+import { compareK0sVersions } from "../../../lib/bundle/index-steps.ts";
 import { ARCHITECTURE_NAMES, HOST_ARCHITECTURE } from "../../../lib/core/architecture.ts";
 import { downloadVerifiedFile } from "../download.ts";
+import { listK0sImages } from "../k0s.ts";
 import { BuildError, runBuildTool } from "../run.ts";
 import { minorOfK0sRelease } from "./outdated.ts";
 import { describeSchemaChanges, extractClusterConfigCrd, generateClusterConfigSchema } from "./schema.ts";
@@ -62,15 +63,6 @@ function addToLock(lock: K0sLock, { version, makesDefault }: AddK0sOptions, hash
   };
 }
 
-function listImages(binary: string): string {
-  // Without --config, k0s would read the images that this machine's /etc/k0s/k0s.yaml overrides.
-  const output = runBuildTool([binary, "airgap", "list-images", "--all", "--config", "-"], { input: "spec: {}\n" });
-  const images = output.trim().split("\n");
-  if (!images.every((image) => /^\S+\/\S+:\S+$/.test(image)))
-    throw new BuildError(`expected one image per line from ${binary} airgap list-images, got: ${output.trim()}`);
-  return `${images.toSorted().join("\n")}\n`;
-}
-
 const formatJson = (value: unknown): string =>
   runBuildTool([process.execPath, "fmt", `--stdin-filepath=${SCHEMA_PATH}`], {
     cwd: join(import.meta.dir, "../../.."),
@@ -98,7 +90,7 @@ export function addK0sVersion(options: AddK0sOptions): readonly string[] {
   const changes = describeSchemaChanges(readJson(SCHEMA_PATH) as PlainMap, schema);
   const isDefault = lock.default === version;
   const files = {
-    [`k0s/image-lists/${version}.txt`]: listImages(binary),
+    [`k0s/image-lists/${version}.txt`]: `${listK0sImages(binary).toSorted().join("\n")}\n`,
     ...(isDefault && { [SCHEMA_PATH]: formatJson(schema) }),
     [LOCK_PATH]: `${JSON.stringify(lock, undefined, 2)}\n`,
   };

@@ -1,5 +1,5 @@
 /** Compares the locked k0s versions with the tags of k0s's repository. */
-import { compareK0sVersions } from "../../../lib/bundle/index-select.ts";
+import { compareK0sVersions } from "../../../lib/bundle/index-steps.ts";
 import { BuildError } from "../run.ts";
 
 /** Returns `v1.36` for `v1.36.4+k0s.1`, and undefined for a pre-release or any other text. */
