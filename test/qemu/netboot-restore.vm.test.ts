@@ -95,6 +95,7 @@ step("one command restores it, although the power fails after the backup has bee
   const { exitCode, output } = await applying;
   expect([exitCode, output]).toEqual([0, expect.stringContaining("mill-1: restored the cluster from corium-mill-1-")]);
   expect(output.match(/uploading corium-mill-1-/g)).toHaveLength(2);
+  expect(output).toContain("mill-1 at 192.0.2.11:7443 is a new machine");
   expect(await run(machine, "cat /srv/mill/orders; findmnt -no SOURCE -T /srv/mill")).toMatch(
     /^42\s+\/dev\/mapper\/corium-data/,
   );

@@ -69,10 +69,13 @@ async function savePins(session: ApplySession, machines: readonly FoundMachine[]
       changed.unshift({ ...own, name });
       note(`${name} has moved from ${own.address} to ${pin.address}`);
     }
-    if (here !== undefined && !isFound(here))
-      note(
-        `${pin.address} used to belong to ${here.name}; if that node has moved: cctl trust ADDR --fingerprint ${here.fingerprint}`,
-      );
+    if (here !== undefined && !isFound(here)) {
+      const change =
+        here.name === name
+          ? `${name} at ${pin.address} is a new machine; if the old one`
+          : `${pin.address} used to belong to ${here.name}; if that node`;
+      note(`${change} has moved: cctl trust ADDR --fingerprint ${here.fingerprint}`);
+    }
     // A machine that runs from boot media has a new fingerprint after each restart, and perhaps a new address.
     const earlier = findRecordedPin(named, record.get(), machine);
     if (earlier?.name !== name || isFound(earlier) || record.get().machines[machine.name]?.wasInService) continue;
