@@ -163,5 +163,5 @@ test("the build takes the list of images from k0s, and fails if k0s prints somet
       prepareK0sArtifact({ ...buildPaths, source: writeFakeK0s("list", output), takesUnlocked: true }),
     );
   expect(listImages("quay.io/a:1\nquay.io/b:2")).toEqual(["quay.io/a:1", "quay.io/b:2"]);
-  for (const output of ["", "Usage: k0s airgap"]) expect(() => listImages(output)).toThrow("no list of images");
+  for (const output of ["", "Usage: k0s airgap"]) expect(() => listImages(output)).toThrow("one image per line");
 });
