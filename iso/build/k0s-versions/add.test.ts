@@ -90,6 +90,19 @@ test("a patch release of the default becomes the default, with both hashes, its 
   expect(read(`image-lists/${PATCH}.txt`)).toBe("example.com/kube-proxy:v1.36.10\n");
 });
 
+test("warns only if a minor version is skipped", () => {
+  const warnings = [PATCH, MINOR, "v1.38.0+k0s.0"].map(
+    (version) => /warning: .*?,/.exec(prepare(version).add().join("\n"))?.[0],
+  );
+  expect(warnings).toEqual([undefined, undefined, "warning: the lock has no k0s v1.37,"]);
+});
+
+test("reads checksums with a byte order mark and CRLF", () => {
+  const published = (text: string): string =>
+    text.startsWith("#!") ? text : `\uFEFF${text.split("\n").slice(1).join("\r\n")}`;
+  expect(prepare(PATCH, { published }).add()).toContain(`${PATCH} is the default`);
+});
+
 test.each([MINOR, "v1.36.8+k0s.0"])("%s replaces the default and the schema only with --default", (version) => {
   const { add, read } = prepare(version);
   expect(add()).toContain("new field: spec.added");

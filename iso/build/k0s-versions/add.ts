@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import { type K0sLock, k0sLockSchema } from "../../../k0s/lock.ts";
 import type { PlainMap } from "../../../k0s/merge.ts";
 import { compareK0sVersions } from "../../../lib/bundle/index-steps.ts";
+import { countMinorSteps, formatK0sMinor } from "../../../lib/bundle/k0s-change.ts";
 import { ARCHITECTURE_NAMES, HOST_ARCHITECTURE } from "../../../lib/core/architecture.ts";
 import { downloadVerifiedFile } from "../download.ts";
 import { listK0sImages } from "../k0s.ts";
@@ -36,7 +37,7 @@ function fetchChecksums(options: AddK0sOptions): Readonly<Record<string, string>
     throw new BuildError(
       `failed to download ${url}: ${curl.stderr.toString().trim()}; \`./dev k0s outdated\` lists the newest releases`,
     );
-  const lines = [...curl.stdout.toString().matchAll(/^([0-9a-f]{64}) [ *](\S+)$/gm)];
+  const lines = [...curl.stdout.toString().matchAll(/^\uFEFF?([0-9a-f]{64}) [ *](\S+)$/gm)];
   return Object.fromEntries(
     ARCHITECTURE_NAMES.map((architecture) => {
       const name = binaryName(options.version, architecture);
@@ -61,6 +62,14 @@ function addToLock(lock: K0sLock, { version, makesDefault }: AddK0sOptions, hash
     default: makesDefault || isPatchOfDefault ? version : lock.default,
     versions: Object.fromEntries(versions.toSorted(([a], [b]) => compareK0sVersions(b, a))),
   };
+}
+
+function warnOfSkippedMinor({ versions }: K0sLock, version: string): readonly string[] {
+  const gaps = Object.keys(versions).map((from) => countMinorSteps({ from, to: version }));
+  if (gaps.includes(1) || gaps.every((gap) => gap <= 0)) return [];
+  return [
+    `warning: the lock has no k0s ${formatK0sMinor(version, -1)}, and nodes cannot skip a minor version; add it too`,
+  ];
 }
 
 const formatJson = (value: unknown): string =>
@@ -100,6 +109,7 @@ export function addK0sVersion(options: AddK0sOptions): readonly string[] {
   }
   return [
     ...changes,
+    ...warnOfSkippedMinor(lock, version),
     ...Object.keys(files).map((path) => `wrote ${path}`),
     isDefault
       ? `${version} is the default`
