@@ -1,12 +1,13 @@
 /** Formats what the plan and the result of `cctl cluster apply` say about backups. */
 import { toBackupClusterId } from "../../lib/archive/names.ts";
+import { warnOfNewerWorker } from "../cluster/join-version.ts";
 import { formatAge, formatWarnings } from "../commands/restore/output.ts";
 import type { ChangeRecord } from "../engine/record.ts";
+import { formatK0sChange } from "../output/k0s-change.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { type ClusterPlan, type PlannedRestore, isNamedIn } from "./model.ts";
 import { listBackedUpWorkers } from "./plan/restore.ts";
-import { formatK0sChange } from "../output/k0s-change.ts";
 
 export function formatRestore(plan: ClusterPlan): readonly string[] {
   const { restore } = plan;
@@ -33,7 +34,8 @@ export function formatRestore(plan: ClusterPlan): readonly string[] {
   ];
 }
 
-function listRestoreWarnings({ cluster, request, machines }: ClusterPlan, restore: PlannedRestore): readonly string[] {
+function listRestoreWarnings(plan: ClusterPlan, restore: PlannedRestore): readonly string[] {
+  const { cluster, request, machines } = plan;
   const { backup, preview } = restore;
   const { withoutQuorum, hostname, nodes, volumes, predecessors } = backup.manifest;
   const listed = new Set(cluster.machines.map(({ name }) => name.toLowerCase()));
@@ -46,6 +48,7 @@ function listRestoreWarnings({ cluster, request, machines }: ClusterPlan, restor
   const stranded = [
     ...new Set(volumes?.flatMap(({ node }) => (listed.has(node) || node === hostname.toLowerCase() ? [] : node))),
   ];
+  const founder = machines.find(({ label }) => label === plan.founder);
   const hasCopies = machines.some(({ document }) => document.backup?.volumes !== undefined);
   const when = (condition: boolean, line: string): readonly string[] => (condition ? [line] : []);
   return [
@@ -72,6 +75,7 @@ function listRestoreWarnings({ cluster, request, machines }: ClusterPlan, restor
         `the workload is incomplete until ${name} is back; if it is gone for good, leave it out of the file and pass --remove ${name}`,
     ),
     ...newer.map(({ label }) => `${label} joined after the backup; afterward, run: cctl restart ${label} k0sworker`),
+    ...machines.flatMap((one) => (founder && one.status.bootstrapped ? warnOfNewerWorker(one, founder.status) : [])),
   ];
 }
 

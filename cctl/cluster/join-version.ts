@@ -40,6 +40,15 @@ export interface JoinVersionInput {
 export const findK0sVersion = ({ kubernetes, setup }: NodeAnswer): string | undefined =>
   setup?.k0sVersion ?? kubernetes?.version;
 
+/** This is no refusal, because a rollback of the workers is also the last step of the way back from an upgrade. */
+export function warnOfNewerWorker({ label, status }: ClusterNode, controller: NodeAnswer): readonly string[] {
+  const [from, to] = [findK0sVersion(controller), status.upgrade?.running.k0sVersion ?? findK0sVersion(status)];
+  if (from === undefined || to === undefined || countMinorSteps({ from, to }) <= 0) return [];
+  return [
+    `${label} has k0s ${to}, and Kubernetes does not support a worker that is newer than its controllers (${from}); afterward, upgrade the controllers again, or run: cctl rollback ${label} --ignore-cluster`,
+  ];
+}
+
 /** Returns how the machine's k0s differs from the newest of the controllers, or `unreported` for an older release. */
 export function checkJoinVersion(input: JoinVersionInput): Result<K0sChange | "unreported" | undefined, AppError> {
   const { role, status, controllers } = input;

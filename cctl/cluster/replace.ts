@@ -29,7 +29,7 @@ import { printProgress } from "../engine/progress.ts";
 import { runChange } from "../shell/change.ts";
 import { countMinorSteps } from "../../lib/bundle/k0s-change.ts";
 import { JOIN_KUBERNETES_FLAG, readK0sConsent, toK0sConsentHeader } from "../cli/k0s-consent.ts";
-import { formatK0sChange } from "../output/k0s-change.ts";
+import { formatK0sChange, formatWorkerK0s } from "../output/k0s-change.ts";
 import { KUBERNETES_UPGRADE_NOTE, UNREPORTED_K0S_WARNING, checkJoinVersion } from "./join-version.ts";
 
 export const clusterReplaceCommand: CctlCommand = {
@@ -211,7 +211,10 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   const k0sLines =
     k0s.value === "unreported"
       ? [UNREPORTED_K0S_WARNING]
-      : [...formatK0sChange(k0s.value), ...(isUpgrade ? [KUBERNETES_UPGRADE_NOTE] : [])];
+      : [
+          ...(role === "worker" ? formatWorkerK0s : formatK0sChange)(k0s.value),
+          ...(isUpgrade ? [KUBERNETES_UPGRADE_NOTE] : []),
+        ];
   return ok({ old, client: client.value, controllers: members.value.nodes, firstBoot, phases, hasPeers, k0sLines });
 }
 

@@ -4,6 +4,12 @@ import { escapeControlChars } from "./printable.ts";
 
 export function formatK0sChange(change: K0sChange | undefined, indentation = ""): readonly string[] {
   if (change === undefined) return [];
-  const kind = countMinorSteps(change) === 0 ? "patch" : "minor";
-  return [escapeControlChars(`${indentation}k0s: ${change.from} → ${change.to}, a ${kind} version change`)];
+  const steps = Math.abs(countMinorSteps(change));
+  const kind =
+    steps > 1 ? `a change of ${steps} minor versions` : `a ${steps === 0 ? "patch" : "minor"} version change`;
+  return [escapeControlChars(`${indentation}k0s: ${change.from} → ${change.to}, ${kind}`)];
 }
+
+/** A worker changes nothing about the cluster's version, so its line has no arrow. */
+export const formatWorkerK0s = (change: K0sChange | undefined): readonly string[] =>
+  change === undefined ? [] : [escapeControlChars(`k0s: ${change.to}, under controllers with ${change.from}`)];

@@ -83,9 +83,9 @@ test("an unknown version is refused, except that of an older release which may w
 });
 
 test.each([
-  [35, "--kubernetes", /release with k0s v1\.35.*--kubernetes/],
-  [33, "--allow-version-skew", /release with k0s v1\.33.*--allow-version-skew/],
-])("a backup of k0s 1.%d is restored only with %s", async (minor, flag, refusal) => {
+  [35, "--kubernetes", /release with k0s v1\.35.*--kubernetes/, "a minor version change"],
+  [33, "--allow-version-skew", /release with k0s v1\.33.*--allow-version-skew/, "a change of 3 minor versions"],
+])("a backup of k0s 1.%d is restored only with %s", async (minor, flag, refusal, kind) => {
   const site = await createRunningCluster({ controllers: 2 });
   await backUpCluster(site, site.file, { k0sVersion: k0s(minor) });
   await replaceMachines(site, site.file.entries);
@@ -94,6 +94,23 @@ test.each([
   await expectRefusal(site, `${RESTORE} ${flag}`, /older controller cannot join[^]*refused by m2/);
   site.machine("m2").k0sVersion = K0S_VERSION;
   const { status, output } = await site.apply(`${RESTORE} ${flag}`);
-  expect([status, output]).toEqual([0, expect.stringContaining(`k0s: ${k0s(minor)} → ${K0S_VERSION}, a minor`)]);
+  expect([status, output]).toEqual([0, expect.stringContaining(`k0s: ${k0s(minor)} → ${K0S_VERSION}, ${kind}`)]);
   expect(output.includes("which is not supported")).toBe(minor === 33);
+});
+
+test("the plan of a restore names each surviving worker that is newer than the controller", async () => {
+  const site = await createRunningCluster({ workers: 2 });
+  await backUpCluster(site, site.file);
+  await replaceMachines(site, site.file.entries.slice(0, 1));
+  site.machine("m2").k0sVersion = k0s(38);
+  const { output } = await site.apply("--restore --powered-off m1 --dry-run");
+  expect(output.match(/\w+ has k0s .* newer than its controllers.*/g)).toEqual([
+    expect.stringMatching(/^m2 has k0s v1\.38.*cctl rollback m2/),
+  ]);
+});
+
+test("the plan of an older worker does not read like a downgrade of the cluster", async () => {
+  const site = await createRunningCluster({});
+  await addToFile(site, "m2", "worker", k0s(35));
+  expect((await site.apply("--dry-run")).output).toContain(`k0s: ${k0s(35)}, under controllers with ${K0S_VERSION}\n`);
 });
