@@ -233,14 +233,20 @@ describe("--rehearse", () => {
   test("fails if a volume has no copy, although the workload runs", async () => {
     const volumes = [{ name: "shop/db", path: "/v/db", action: "no-copy" }] as const;
     const { status, out } = await (await setUpRestore(REHEARSAL, "succeeded", [FINISHED], volumes)).restore(FLAGS);
-    expect([status, out]).toEqual([1, expect.stringMatching(/FAILED[^]*did not come back:\n {4}- shop\/db: NO COPY/)]);
+    expect([status, out]).toEqual([
+      1,
+      expect.stringMatching(/FAILED: .*without all of its data[^]*did not come back:\n {4}- shop\/db: NO COPY/),
+    ]);
   });
 
   test("fails and names the workloads that do not run", async () => {
     const waiting: RestoreProgress = { state: "waiting", missing: ["Deployment shop/web: not ready"], hints: [] };
     const { restore } = await setUpRestore(REHEARSAL, "succeeded", [waiting]);
     const { status, out } = await restore([...FLAGS, "--timeout", "1s"]);
-    expect([status, out]).toEqual([1, expect.stringMatching(/FAILED\n[^]*did not come back:\n {4}- Deployment shop/)]);
+    expect([status, out]).toEqual([
+      1,
+      expect.stringMatching(/FAILED: the workload did not run\n[^]*did not come back:\n {4}- Deployment shop/),
+    ]);
   });
 
   test("is not continued by a command without the flag", async () => {

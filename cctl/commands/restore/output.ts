@@ -13,7 +13,7 @@ export const formatAge = (ms: number): string =>
 export const formatWarnings = (warnings: readonly string[]): readonly string[] =>
   formatPlanSection(
     "warnings",
-    warnings.map((warning) => warning.replaceAll(/\n\s*/g, "; ")),
+    warnings.map((warning) => warning.replace(/^warning: /, "").replaceAll(/\n\s*/g, "; ")),
   );
 
 export function formatRestorePlan(

@@ -73,8 +73,11 @@ export async function concludeRehearsal(
   ];
   const isPassed = running.ok && missing.length === 0;
   const { stranded = [], durationSeconds } = running.ok ? running.value : {};
+  const time = durationSeconds === undefined ? "" : ` after ${formatShortDuration(durationSeconds)}`;
   const lines = [
-    `rehearsal ${isPassed ? "passed" : "FAILED"}${durationSeconds === undefined ? "" : `: the workload ran after ${formatShortDuration(durationSeconds)}`}`,
+    isPassed
+      ? `rehearsal passed: the workload ran${time}`
+      : `rehearsal FAILED: ${running.ok ? `the workload ran${time}, but without all of its data` : "the workload did not run"}`,
     ...formatPlanSection("came back", [
       `the objects of cluster ${backup.cluster}, from ${backup.at}, ${ageOf(backup.at)}`,
       ...items.flatMap((item) =>
