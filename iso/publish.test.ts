@@ -8,6 +8,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { IndexedRelease } from "../lib/bundle/index-model.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
 import { createReleaseSigningKey, sampleListedRelease } from "../test/support/releases.ts";
 import { writeSignedReleaseIndex } from "./publish.ts";
 
@@ -85,7 +86,7 @@ function writeBundles(...releases: readonly IndexedRelease[]): string {
   return directory;
 }
 
-test("each release carries on the newest bundle of every earlier minor version, in the index format of 0.1.0", () => {
+test("each release carries on the newest bundle of every earlier minor version, in format 1 with each file's checksum", () => {
   const releases = [withK0s("1.0.0", 36), withK0s("1.1.0", 37), withK0s("1.1.1", 37), withK0s("1.2.0", 38)];
   const last = releases.slice(1).reduce(
     (previous, release) => {
@@ -100,7 +101,7 @@ test("each release carries on the newest bundle of every earlier minor version, 
     format: 1,
     issuedAt: "1970-01-01T00:00:00.000Z",
     expiresAt: "1970-01-31T00:00:00.000Z",
-    releases: kept,
+    releases: kept.map((release) => ({ ...release, sha256: sha256Of(release.file) })),
   });
   const files = kept.flatMap(({ file }) => [file, `${file}.json`, `${file}.pieces`]);
   expect(readdirSync(last).toSorted()).toEqual([...files, "index.json"]);

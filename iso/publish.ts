@@ -17,7 +17,7 @@ import { isSameImageKind, listNeededSteps, planUpgradePath } from "../lib/bundle
 import { releaseSchema } from "../lib/bundle/model.ts";
 import { formatErrorOnOneLine } from "../lib/core/app-error.ts";
 import { parseJson } from "../lib/core/json.ts";
-import { BuildError } from "./build/run.ts";
+import { BuildError, sha256File } from "./build/run.ts";
 
 const USAGE = "usage: ./dev publish DIR [--days 30] [--previous DIR] [--signing-key FILE --signing-cert FILE]";
 const DEVELOPMENT_KEYS = join(import.meta.dir, "../out/signing");
@@ -39,7 +39,7 @@ export function listBundles(directory: string): readonly IndexedRelease[] {
       parseJson(read(`${path}.json`, "the build writes this file next to the bundle")),
     );
     if (!release.success) throw new BuildError(`${path}.json is not a valid release description`);
-    return { ...release.data, file };
+    return { ...release.data, file, sha256: sha256File(path) };
   });
 }
 

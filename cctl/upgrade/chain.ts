@@ -29,7 +29,7 @@ import {
 import { formatUpgradeRolloutPlan } from "./output.ts";
 import { type UpgradePhase, planUpgradePhases } from "./phases.ts";
 import { selectPreUpgradeBackupNodes } from "./plan.ts";
-import type { ReleaseDirectory } from "./release-directory.ts";
+import { type ReleaseDirectory, checkLocalBundles } from "./release-directory.ts";
 import { OUTCOME_LABELS, type UnplannedRollout, checkWorkerVersions, withUpgradeNodes } from "./rollout.ts";
 import { type BundleSelector, isUrl } from "./select-bundle.ts";
 import { readUpgradeBundleFile } from "./upload.ts";
@@ -89,7 +89,8 @@ async function planAndRun(
   }
   const overview = formatOverview(phases);
   const consent = checkMinorConsent(phases, options);
-  const present = consent.ok ? await checkBundlesExist(context, phases, directory) : consent;
+  const bundles = phases.flatMap((phase) => phase.nodes.flatMap((node) => findBundle(phase, node) ?? []));
+  const present = consent.ok ? await checkLocalBundles(context, directory, bundles) : consent;
   // A node can check only the release that it would install now, so the later steps are checked at their turn.
   const checked = present.ok ? await checkStep(rollout, first, directory) : present;
   if (!checked.ok) {
@@ -132,26 +133,6 @@ const formatStep = ({ title }: ReleasePhase, { text }: CheckedStep): string => `
 const findBundle = ({ release }: ReleasePhase, { releases }: UpgradeNode) =>
   findStepBundle(release, architectureOf(releases));
 
-/** Bundles on a server are not checked, because the nodes download them. */
-async function checkBundlesExist(
-  { files }: CctlContext,
-  phases: readonly ReleasePhase[],
-  { locate }: ReleaseDirectory,
-): Promise<Result<void, AppError>> {
-  const names = new Set(phases.flatMap((phase) => phase.nodes.flatMap((node) => findBundle(phase, node)?.file ?? [])));
-  const missing: string[] = [];
-  for (const path of [...names].map(locate).filter((each) => !isUrl(each))) {
-    const stat = await files.stat(path);
-    if (!stat.ok) return stat;
-    if (stat.value === null) missing.push(path);
-  }
-  if (missing.length === 0) return ok(undefined);
-  return fail("bundle", "bundles that the index lists were not found; no node was changed", {
-    details: missing,
-    hint: "download them into the release directory",
-  });
-}
-
 function createBundleSelector(context: CctlContext, phase: ReleasePhase, { locate }: ReleaseDirectory): BundleSelector {
   const files = new Map<string, ReturnType<BundleSelector>>();
   return async (node) => {
@@ -175,7 +156,12 @@ async function checkStep(
   const { context } = run;
   const behind = progress.nodes.filter(({ label }) => phase.nodes.some((node) => node.label === label));
   const selectBundle = createBundleSelector(context, phase, directory);
-  const checked = await planUpgradeOnEachNode(context, behind, { options, selectBundle, initial: [] });
+  const checked = await planUpgradeOnEachNode(context, behind, {
+    options,
+    selectBundle,
+    initial: [],
+    consequence: "this step has changed no node",
+  });
   if (!checked.ok) return checked;
   // The operator confirms what the index says, so no other release may be installed, even if it is validly signed.
   const swapped = checked.value.find((node) => {

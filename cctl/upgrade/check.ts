@@ -103,10 +103,13 @@ export async function planUpgradeOnEachNode(
     options,
     selectBundle,
     initial,
+    consequence = "no node was changed",
   }: {
     readonly options: UpgradeCommandOptions;
     readonly selectBundle: BundleSelector | undefined;
     readonly initial: readonly UpgradeAnswer[];
+    /** What a refusal means for the nodes. */
+    readonly consequence?: string;
   },
 ): Promise<Result<readonly CheckedUpgradeNode[], AppError>> {
   const isDone = (status: UpgradeAnswer): boolean =>
@@ -135,7 +138,7 @@ export async function planUpgradeOnEachNode(
   const subject = options.way === "kernelArgs" ? "the change of kernel arguments" : "the release";
   return fail(
     first[1].code,
-    `${refusals.map(([label]) => label).join(", ")} did not accept ${subject}; no node was changed`,
+    `${refusals.map(([label]) => label).join(", ")} did not accept ${subject}; ${consequence}`,
     {
       details: refusals.flatMap(([, error]) => formatError(error).split("\n")),
     },

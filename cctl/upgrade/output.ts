@@ -42,8 +42,21 @@ export function formatUpgradeRolloutPlan(
       options.trial.skipBackup === true ? "--no-backup was passed" : "a controller already runs that minor version";
     backups.push(`skipping the backup: ${reason}`);
   }
-  const lines = [...backups, ...phases.flatMap(({ steps }) => steps)];
+  const lines = [...warnOfUncheckedImages(order, cluster), ...backups, ...phases.flatMap(({ steps }) => steps)];
   return [...plans, ...lines.map((line) => `${escapeControlChars(line)}\n`)].join("");
+}
+
+/** Only the nodes that take the release compare it with their image bundles. */
+function warnOfUncheckedImages(
+  order: readonly PlannedUpgradeNode[],
+  cluster: UpgradeClusterAnswer | undefined,
+): readonly string[] {
+  const controller = order.find((one) => isControllerNode(one) && one.plan.k0s !== "same");
+  const planned = new Set(order.map(({ name }) => name));
+  if (controller === undefined || cluster?.nodes.every(({ name }) => planned.has(name)) === true) return [];
+  return [
+    `the controllers change k0s's images on all nodes; at an offline site, first upload the bundle of k0s ${controller.plan.to.k0sVersion} to the nodes that are not in this plan`,
+  ];
 }
 
 function formatNodePlan({ status, plan }: PlannedUpgradeNode, extraLines: readonly string[], paint: Colorizer): string {

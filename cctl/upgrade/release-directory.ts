@@ -2,8 +2,10 @@
  * Reads the index of a release directory, on this computer or on a server. cctl has no keyring, so the index only
  * proposes the steps: the operator confirms them, and each node verifies each bundle's signature.
  */
+import { createHash } from "node:crypto";
 import { join } from "node:path";
 import {
+  type IndexedRelease,
   MAX_RELEASE_INDEX_BYTES,
   RELEASE_INDEX_FILE,
   type ReleaseIndex,
@@ -18,6 +20,7 @@ import { escapeControlChars } from "../output/printable.ts";
 import { isUrl } from "./select-bundle.ts";
 
 const DOWNLOAD_TIMEOUT_MS = 30_000;
+const READ_BYTES = 4 * 1024 * 1024;
 
 export interface ReleaseDirectory {
   readonly index: ReleaseIndex;
@@ -30,11 +33,12 @@ export async function isLocalDirectory({ files }: CctlContext, path: string): Pr
   return stat.ok && stat.value?.kind === "directory";
 }
 
-/** Returns undefined if `source` is a single bundle. */
+/** Returns undefined if the operand is a single bundle. The index itself stands for its directory. */
 export async function findReleaseDirectory(
   context: CctlContext,
-  source: string,
+  operand: string,
 ): Promise<Result<ReleaseDirectory | undefined, AppError>> {
+  const source = operand.replace(/^([^?]*\/)index\.json(?=$|\?)/, "$1");
   if (isUrl(source)) return URL.canParse(source) ? findOnServer(context, new URL(source)) : ok(undefined);
   if (!(await isLocalDirectory(context, source))) return ok(undefined);
   const locate = (file: string): string => join(source, file);
@@ -68,4 +72,37 @@ async function downloadIndex({ http }: CctlContext, url: string): Promise<Result
   return status === 200
     ? parseUnverifiedReleaseIndex(new TextDecoder().decode(body))
     : fail("status", `${redactUrl(url)} responded with HTTP ${status}`);
+}
+
+/** Finds a missing or damaged file before the first step. Bundles on a server are left to the nodes, which download them. */
+export async function checkLocalBundles(
+  context: CctlContext,
+  { locate }: ReleaseDirectory,
+  bundles: readonly IndexedRelease[],
+): Promise<Result<void, AppError>> {
+  const faults: string[] = [];
+  for (const [path, listedHash] of new Map(bundles.map(({ file, sha256 }) => [locate(file), sha256]))) {
+    if (isUrl(path)) continue;
+    const stat = await context.files.stat(path);
+    if (!stat.ok) return stat;
+    const hash = stat.value === null || listedHash === undefined ? ok(listedHash) : await hashFile(context, path);
+    if (!hash.ok) return hash;
+    if (stat.value === null) faults.push(`${path} was not found`);
+    else if (hash.value !== listedHash) faults.push(`${path} does not have the index's checksum`);
+  }
+  if (faults.length === 0) return ok(undefined);
+  return fail("bundle", "bundles that the index lists are missing or damaged; no node was changed", {
+    details: faults,
+    hint: "download them into the release directory",
+  });
+}
+
+async function hashFile({ largeFiles }: CctlContext, path: string): Promise<Result<string, AppError>> {
+  const hash = createHash("sha256");
+  for (let offset = 0; ; offset += READ_BYTES) {
+    const read = await largeFiles.readAt(path, offset, READ_BYTES);
+    if (!read.ok) return read;
+    hash.update(read.value);
+    if (read.value.length < READ_BYTES) return ok(hash.digest("hex"));
+  }
 }

@@ -14,6 +14,8 @@ export const MAX_RELEASE_INDEX_BYTES = 1024 * 1024;
 export interface IndexedRelease extends ReleaseMetadata {
   /** The bundle's file name, in the same directory as the index. */
   readonly file: string;
+  /** The SHA-256 of that file, with which cctl checks it before a node can. Earlier releases do not write it. */
+  readonly sha256?: string | undefined;
 }
 
 export interface ReleaseIndex {
@@ -33,7 +35,9 @@ export const releaseIndexSchema = z.object({
   format: z.literal(1),
   issuedAt: z.iso.datetime(),
   expiresAt: z.iso.datetime(),
-  releases: z.array(releaseSchema.extend({ file: z.string().regex(UPGRADE_BUNDLE_FILE_NAME_PATTERN) })),
+  releases: z.array(
+    releaseSchema.extend({ file: z.string().regex(UPGRADE_BUNDLE_FILE_NAME_PATTERN), sha256: z.string().optional() }),
+  ),
 });
 
 /** The last release index that a node accepted, reduced to the releases that were newer than its own. */

@@ -65,7 +65,7 @@ export function parseUnverifiedReleaseIndex(text: string): Result<ReleaseIndex, 
 }
 
 function parseEnvelope(text: string): Result<Envelope, AppError> {
-  const envelope = envelopeSchema.safeParse(parseJson(text)).data;
+  const envelope = envelopeSchema.safeParse(parseJson(text.replace(/^\uFEFF/, ""))).data;
   if (envelope !== undefined) return ok(envelope);
   return fail("index-unsigned", "the file is not a signed release index", {
     hint: "create an index with ./dev publish",

@@ -100,9 +100,9 @@ test.each(["quay.io", "depot.example.net/k0s"])(
   async (to) => {
     const move = (text: string): string => text.replaceAll("quay.io", to);
     const node = createNode(SAMPLE_K0S_IMAGES.map(move), "network: {cni: calico}", "worker");
-    expect((await node.stage(NEXT))?.details).toEqual([PROXY, CALICO].map(move));
+    expect((await node.stage(NEXT))?.details).toEqual([move(`${PROXY}, ${CALICO}`)]);
     node.host.put("/var/lib/k0s/worker-profile.yaml", move(stringify({ data: workerConfig.data }, { lineWidth: 0 })));
-    expect((await node.stage(NEXT))?.details).toEqual([PROXY, ENVOY, CALICO].map(move));
+    expect((await node.stage(NEXT))?.details).toEqual([move(`${PROXY}, ${ENVOY}, ${CALICO}`)]);
   },
 );
 

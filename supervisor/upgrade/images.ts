@@ -39,7 +39,7 @@ export async function checkReleaseImages(
   if (added.length === 0) return ok(undefined);
   if (!isOffline || allowMissingImages) return ok(`the node must pull these images: ${added.join(", ")}`);
   return fail("missing-images", `k0s ${to.k0sVersion} needs images that are in none of this node's image bundles`, {
-    details: added,
+    details: [added.join(", ")],
     hint: `upload the airgap bundle of k0s ${to.k0sVersion} with \`cctl images push NODE FILE\`; ${OVERRIDE_HINT}`,
   });
 }

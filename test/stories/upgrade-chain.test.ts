@@ -8,8 +8,10 @@ import { signReleaseIndex } from "../../lib/bundle/index-signature.ts";
 import { k0sMinorOf } from "../../lib/bundle/model.ts";
 import type { HttpClient } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import type { StatusCollectors } from "../../supervisor/status/status.ts";
 import { fakeHost } from "../support/fake-host.ts";
+import { SAMPLE_K0S_IMAGES, sampleBundleOf } from "../support/fake-images.ts";
 import { DAY_MS, createReleaseSigningKey, sampleReleaseIndex } from "../support/releases.ts";
 import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { buildFakeUpgradeBundle } from "../support/two-slots-tools.ts";
@@ -199,10 +201,21 @@ test("changes no node in a dry run, or if the steps cannot all be taken", async 
   expect(await refusal("upgrade -f /cluster.yaml releases")).toContain("the index has no bundle");
   expect(await refusal(`${UPGRADE} --stage-only`)).toContain("--stage-only requires one bundle");
 
+  site.operator.put(`${site.directory}/index.json`, `\uFEFF${signIndex(RELEASES).replaceAll("\n", "\r\n")}`);
+  expect((await site.cctl("upgrade -f /cluster.yaml DIR/index.json --kubernetes --dry-run")).out).toContain(
+    "step 4 of 4",
+  );
+
+  site.publish(RELEASES.map((one) => ({ ...one, sha256: sha256Of(buildFakeUpgradeBundle(one)) })));
+  site.putBundle("corium-1.2.0-amd64.raucb", Buffer.from("truncated"));
+  expect((await refusal(UPGRADE)).match(/corium-\S+ does not have the index's checksum/g)).toEqual([
+    expect.stringContaining("1.2.0"),
+  ]);
+  site.publish(RELEASES);
   site.putBundle("corium-1.1.1-amd64.raucb", buildFakeUpgradeBundle(release("1.1.0", 37)));
   expect(await refusal(UPGRADE)).toContain("corium-1.1.1-amd64.raucb does not match the release index");
   site.operator.drop(`${site.directory}/corium-1.3.0-amd64.raucb`);
-  expect(await refusal(UPGRADE)).toMatch(/were not found; no node was changed\n.*corium-1\.3\.0-amd64\.raucb\n/);
+  expect(await refusal(UPGRADE)).toMatch(/no node was changed\n.*corium-1\.3\.0-amd64\.raucb was not found\n/);
   site.publish(RELEASES.filter(({ version }) => version !== "1.3.0"));
   expect(await refusal(UPGRADE)).toContain("upgrade to a release with k0s v1.39 first");
   site.publish([...RELEASES, { ...release("1.5.0", 40), compatible: "corium-development-amd64" }]);
@@ -211,6 +224,28 @@ test("changes no node in a dry run, or if the steps cannot all be taken", async 
   expect(await refusal(UPGRADE)).toContain("c1 is an amd64 node, but the index has no bundle for that");
   site.operator.drop(`${site.directory}/index.json`);
   expect(await refusal(UPGRADE)).toContain("failed to read the release index");
+});
+
+test("an offline node takes a release whose images it lacks only with --allow-missing-images", async () => {
+  const site = await startSite({ n1: "single" });
+  const next = { ...release("1.1.1", 37), k0sImages: ["quay.io/k0sproject/kube-proxy:v1.37.0"] };
+  const { path, content } = sampleBundleOf(SAMPLE_K0S_IMAGES);
+  site.nodes.n1.machine.host.put(path, content);
+  site.putBundle(next.file, buildFakeUpgradeBundle(next));
+  site.publish([next]);
+  expect((await site.cctl(`${UPGRADE} --yes`)).err).toMatch(/in none of this node's image bundles.*kube-proxy/s);
+  expect(site.versions()).toEqual(["1.0.0"]);
+  await site.cctl(`${UPGRADE} --yes --allow-missing-images`);
+  expect(site.versions()).toEqual(["1.1.1"]);
+});
+
+test("the plan of a controller says that the nodes outside it need the new images", async () => {
+  const site = await startSite({ c1: "controller+worker", w1: "worker" });
+  const warns = async (nodes: string): Promise<boolean> => {
+    const { out } = await site.cctl(`upgrade ${nodes} DIR/corium-1.1.1-amd64.raucb --kubernetes --dry-run`);
+    return out.includes("upload the bundle of k0s v1.37.0+k0s.0 to the nodes that are not in this plan");
+  };
+  expect([await warns("c1"), await warns("c1 w1")]).toEqual([true, false]);
 });
 
 test("starts no step whose backup fails, unless --no-backup is given", async () => {
