@@ -37,6 +37,9 @@ export async function expectStoppedControllerMoves(site: LifeSite): Promise<void
   site.edit("c3", { number: 14 });
   const refusal = await site.expectRefusal();
   const { operator } = site.lab;
+  // A refused plan does not change the local node list, so the name still leads to the old address.
+  expect((await operator.cctl(["status", "c3"])).stderr).toContain("cctl trust NEW-ADDRESS");
+  await operator.must(["trust", node.address]);
   for (const argv of [
     ["status", "c3"],
     ["reset", "c3", "--dry-run"],
