@@ -52,9 +52,11 @@ export function renderPostgresManifest(node: string): string {
 /** Waits until the query returns a row. */
 async function query(controller: ContainerNode, node: string, sql: string): Promise<string> {
   const argv = ["exec", `deployment/db-${node}`, "--", "psql", "-Atc", sql];
-  return (
-    await eventually(`the database on ${node} to respond`, async () => (await controller.kubectl(argv)).trim())
-  ).trim();
+  return eventually(`the database on ${node} to return a row`, async () => {
+    const row = (await controller.kubectl(argv)).trim();
+    expect(row).not.toBe("");
+    return row;
+  });
 }
 
 const selectDigest = (last: number): string =>
@@ -62,6 +64,7 @@ const selectDigest = (last: number): string =>
 
 export async function readCommittedRows(controller: ContainerNode, node: string): Promise<CommittedRows> {
   const last = Number(await query(controller, node, `SELECT max(id) FROM orders HAVING max(id) >= ${MIN_ROWS}`));
+  expect(last).toBeGreaterThanOrEqual(MIN_ROWS);
   return { last, digest: await query(controller, node, selectDigest(last)) };
 }
 
