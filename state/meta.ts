@@ -68,7 +68,7 @@ export type StateMetadataKey =
   | "awaited-backup"
   /** Set if the first boot waits for image bundles that are yet to be uploaded (supervisor/first-boot/wait-for-uploads.ts). */
   | "awaits-images"
-  /** The document whose join may change the cluster's Kubernetes minor version (state/k0s-consent.ts). */
+  /** The SHA-256 of the document that the operator sent with `--kubernetes` (state/k0s-consent.ts). */
   | "k0s-consent"
   /** The machine whose volumes the first boot restores (state/volume-restore.ts). */
   | "volume-restore"

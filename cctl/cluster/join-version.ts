@@ -12,7 +12,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { JoinRole } from "./join-tokens.ts";
 
-/** No release whose new machines do not report their k0s has a later minor version. */
+/** Older releases do not report their k0s version before the first boot. All of them have k0s 1.36 or earlier. */
 const LAST_UNREPORTED_K0S_MINOR = 36;
 /** Kubernetes supports a kubelet that is this many minor versions older than the API server. */
 const MAX_KUBELET_MINORS_BEHIND = 3;

@@ -48,7 +48,7 @@ test("in the middle of an upgrade, a new controller needs the newer version and 
   expect((await site.apply()).status).toBe(0);
 });
 
-test("a new controller must also fit the one that joins before it", async () => {
+test("a new controller is refused if its k0s is older than that of one that joins before it", async () => {
   const site = await createRunningCluster({});
   await addToFile(site, "m2", "controller", k0s(37));
   await addToFile(site, "m3", "controller", K0S_VERSION);
