@@ -56,7 +56,7 @@ export function removeTemporaryDisks(): void {
 let template: { readonly path: string; readonly masterKey: string } | undefined;
 
 /** `restic init` measures the CPU for seconds, so it runs once. Other local repositories are copies with their own key file. */
-async function initQuickly(request: ExecRequest, path: string): Promise<ExecResult> {
+export async function initQuickly(request: ExecRequest, path: string): Promise<ExecResult> {
   if (template === undefined) {
     const created = await execReal(request);
     if (created.exitCode !== 0) return created;
