@@ -61,6 +61,14 @@ test("an error leaves out the credentials in a URL", () => {
   expect([code, message.includes("hunter2")]).toEqual(["unreachable", false]);
 });
 
+test("a timeout names the request that restic kept retrying", () => {
+  const stderr = readSample("retries-0.18.stderr");
+  expect(resticError("init", { ...SILENT, timedOut: true, stderr })).toMatchObject({
+    code: "timeout",
+    message: expect.stringMatching(/^restic init timed out: List\(key\) returned error.*: EOF$/),
+  });
+});
+
 test("refuses to restore a snapshot whose path leaves the target", async () => {
   expect((await restoreSnapshot(responding({}), REPOSITORY, { id: "1", path: "/a/../../b" }, "/t")).ok).toBe(false);
 });

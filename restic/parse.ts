@@ -95,8 +95,6 @@ const KNOWN_FAILURES: readonly (readonly [RegExp, AppError])[] = [
 
 export function resticError(command: string, result: ExecResult): AppError {
   if (result.failure !== undefined) return appError("tool", `failed to start restic: ${result.failure}`);
-  if (result.timedOut) return appError("timeout", `restic ${command} timed out`);
-  if (result.signal !== null) return appError("tool-failed", `restic ${command} was killed by ${result.signal}`);
   const lines = result.stderr
     .split("\n")
     .flatMap((line) => (exitErrorSchema.safeParse(parseJson(line)).data?.message ?? line).split("\n"))
@@ -106,6 +104,12 @@ export function resticError(command: string, result: ExecResult): AppError {
       .replace(/^Fatal: /, "")
       .replaceAll(/(?<=:\/\/)[^\s/]*@|\p{Cc}/gu, "")
       .slice(0, MAX_REASON_LENGTH);
+  if (result.timedOut) {
+    // restic retries a failed request for 15 minutes, and only those lines say what is wrong.
+    const retried = lines.findLast((line) => line.includes("returned error, retrying"));
+    return appError("timeout", `restic ${command} timed out${retried === undefined ? "" : `: ${quote(retried)}`}`);
+  }
+  if (result.signal !== null) return appError("tool-failed", `restic ${command} was killed by ${result.signal}`);
   for (const [pattern, error] of KNOWN_FAILURES) {
     const line = lines.find((each) => pattern.test(each));
     if (line !== undefined) return { ...error, message: `${error.message} (restic ${command}: ${quote(line)})` };
