@@ -82,10 +82,10 @@ export async function executeRollingChange(run: Run, phase: RollingChangePhase):
 }
 
 function describeFailure(label: string, failure: NodeFailure<LiveNode> | undefined): string {
-  if (failure?.hasStarted === false) return `stopped before changing ${label}, so no node keeps the change`;
+  if (failure?.hasStarted === false) return `stopped before changing ${label}, so no node will keep the change`;
   return failure?.error.code === "unreachable"
-    ? `${label} stopped responding, so no node keeps the change`
-    : `the change failed on ${label}, so no node keeps it`;
+    ? `${label} stopped responding, so no node will keep the change`
+    : `the change failed on ${label}, so no node will keep it`;
 }
 
 /**
@@ -144,7 +144,7 @@ async function verifyPending(
   const proven = (await prove?.()) ?? ok(undefined);
   if (run.context.io.signal.aborted) return fail("interrupted", "interrupted");
   if (!proven.ok)
-    return fail(proven.error.code, "the change failed verification, so no node keeps it", { cause: proven.error });
+    return fail(proven.error.code, "the change failed verification, so no node will keep it", { cause: proven.error });
   const failures = await forEachNode(run, [...pending], {
     batchSize: MAX_CONCURRENT_NODES,
     keepsK0sRunning: true,
