@@ -7,27 +7,45 @@ import { type FieldMeta, getFieldMeta, type DocumentFieldSchemaMeta } from "./sc
 
 type JsonSchema = Record<string, unknown>;
 
+const DOCUMENT = { $ref: "#/$defs/document" };
+const CLUSTER_FILE = { $ref: "#/$defs/clusterFile" };
+
+/** The condition uses no `properties`, because editors would offer those as completions. */
+const ifAnyKey = (keys: readonly string[], present: JsonSchema, absent: JsonSchema): JsonSchema => ({
+  if: { patternProperties: { [`^(${keys.join("|")})$`]: false } },
+  // oxlint-disable-next-line unicorn/no-thenable -- the keyword of JSON Schema
+  then: absent,
+  else: present,
+});
+
 /**
  * Builds the JSON Schema (2020-12) for a document, standalone or inside a cloud-config, and for a cluster file. It
  * covers keys, types and ranges. Only `corium validate` checks cross-field rules and the syntax of names and addresses.
  */
 export function buildDocumentJsonSchema(): Readonly<JsonSchema> {
   const { $schema, ...document } = convertSchema(documentSchema);
+  const clusterKeys = Object.keys(clusterFileOutlineSchema.shape);
+  // An editor completes only from the alternative that fits best, which for an empty file is the document.
+  const eitherKind = {
+    anyOf: [DOCUMENT, CLUSTER_FILE],
+    properties: Object.fromEntries(clusterKeys.map((key) => [key, { $ref: `${CLUSTER_FILE.$ref}/properties/${key}` }])),
+  };
   return {
     $schema,
     title: "Corium document",
     description:
       "The configuration of one node, either standalone or under the corium key of a cloud-config, or a cluster file.",
     type: "object",
-    if: { properties: { corium: true }, required: ["corium"] },
-    // oxlint-disable-next-line unicorn/no-thenable -- the keyword of JSON Schema
-    then: { properties: { corium: { $ref: "#/$defs/document" } } },
-    else: {
-      if: { properties: { machines: true }, required: ["machines"] },
-      // oxlint-disable-next-line unicorn/no-thenable -- the keyword of JSON Schema
-      then: { $ref: "#/$defs/clusterFile" },
-      else: { $ref: "#/$defs/document" },
-    },
+    // An editor sees unfinished files, so any top-level key tells the kind.
+    ...ifAnyKey(
+      ["corium"],
+      { properties: { corium: DOCUMENT } },
+      ifAnyKey(
+        ["machines"],
+        CLUSTER_FILE,
+        ifAnyKey(Object.keys(documentSchema.shape), DOCUMENT, ifAnyKey(clusterKeys, CLUSTER_FILE, eitherKind)),
+      ),
+    ),
     $defs: { document, clusterFile: buildClusterFileJsonSchema(), block: buildBlockJsonSchema(document) },
   };
 }

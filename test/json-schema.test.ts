@@ -138,6 +138,18 @@ describe("the JSON Schema", () => {
     expect(refused).toEqual([]);
   });
 
+  test.each(["all", "controllers", "workers", "mesh", "hub"])("takes a file with only %s for a cluster file", (key) => {
+    const errors = errorsOf({ [key]: {} }).join();
+    expect(errors).toContain("required property 'machines'");
+    expect(errors).not.toContain("additional properties");
+    expect(errorsOf({ role: "single", [key]: {} }).join()).not.toContain("machines");
+  });
+
+  test("offers a cluster file's keys in a file that has no known key yet", () => {
+    expect(schema).toHaveProperty("then.then.then.then.properties.all.$ref", "#/$defs/clusterFile/properties/all");
+    expect(errorsOf({ alll: {} })).not.toEqual([]);
+  });
+
   test("leaves what is beside corium: to cloud-init", () => {
     expect(errorsOf({ corium: { role: "single" }, users: [{ name: "ops" }], network: { version: 2 } })).toEqual([]);
   });

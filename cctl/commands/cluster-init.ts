@@ -1,9 +1,14 @@
-/** `cctl cluster init` writes a commented cluster file to start from. */
+/** `cctl cluster init` writes a commented cluster file to start from, and the schema with which editors check it. */
+import { dirname, join } from "node:path";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { type CctlCommand, cctlExitCodes } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
 import { printJsonOrYaml } from "../shell/print-response.ts";
+
+const SCHEMA_FILE_NAME = "corium.schema.json";
+/** Editors resolve the schema's path from the directory of the cluster file. */
+const MODELINE = `# yaml-language-server: $schema=${SCHEMA_FILE_NAME}\n`;
 
 const TEMPLATE = `# This file describes a whole cluster. Replace the example addresses, then run:
 #   cctl validate cluster.yaml
@@ -54,13 +59,13 @@ machines:
 export const clusterInitCommand: CctlCommand = {
   words: ["cluster", "init"],
   operands: "",
-  summary: "Write a commented cluster file to start from",
+  summary: "Write a commented cluster file to start from, and its schema for editors",
   example: "cctl cluster init --output-file harbour.yaml",
   flags: [
     {
       name: "output-file",
       value: "FILE",
-      help: "Write to FILE (default: cluster.yaml; - for standard output)",
+      help: "Write to FILE (default: cluster.yaml; - for standard output, without the schema)",
     },
   ],
   isStoreOptional: true,
@@ -73,12 +78,27 @@ export const clusterInitCommand: CctlCommand = {
     if (file === "") return fail("usage", "--output-file needs a file name");
     const parent = await requireParentDirectory(context, file, "--output-file");
     if (!parent.ok) return parent;
-    const written = await context.files.write(file, TEMPLATE, { mode: 0o644, isNew: true });
+    const written = await context.files.write(file, MODELINE + TEMPLATE, { mode: 0o644, isNew: true });
     if (!written.ok && written.error.code === "EEXIST")
       return fail("file", `${file} already exists`, { hint: "choose another name with --output-file" });
     if (!written.ok) return written;
+    const schema = join(dirname(file), SCHEMA_FILE_NAME);
+    await writeSchema(context, schema);
     if (context.output === "text") context.io.out(`wrote ${file}; edit it, then run: cctl cluster apply -f ${file}\n`);
-    else printJsonOrYaml(context, { file });
+    else printJsonOrYaml(context, { file, schema });
     return ok(cctlExitCodes.done);
   },
 };
+
+/** Keeps an existing schema, which other files may use. A failure is only a warning, because cctl does not need the file. */
+async function writeSchema({ files, io, output }: CctlContext, path: string): Promise<void> {
+  const { buildDocumentJsonSchema } = await import("../../config/json-schema.ts");
+  const text = `${JSON.stringify(buildDocumentJsonSchema(), null, 2)}\n`;
+  const existing = await files.readText(path);
+  if (existing.ok && existing.value === text) return;
+  const written = await files.write(path, text, { mode: 0o644, isNew: true });
+  if (!written.ok) {
+    const problem = existing.ok ? `${path} differs from this release's schema, and was kept` : written.error.message;
+    io.err(`cctl: warning: ${problem}\n  hint: to write the schema for your editor, run: cctl schema > ${path}\n`);
+  } else if (output === "text") io.out(`wrote ${path}, with which your editor completes and checks the fields\n`);
+}

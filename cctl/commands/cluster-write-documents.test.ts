@@ -23,6 +23,20 @@ test("cluster init writes a valid file and never overwrites one", async () => {
   expect(validated).toMatchObject({ status: 0, all: "standard input: valid: cluster my-cluster with 4 machines\n" });
 });
 
+test("cluster init writes the schema where the file's modeline points, and keeps one that differs", async () => {
+  const host = fakeHost();
+  await host.files.mkdir("/sites", { mode: 0o755 });
+  const init = (file: string) => runCctl(host, ["cluster", "init", "--output-file", file]);
+  await init("/sites/a.yaml");
+  expect(host.text("/sites/a.yaml")).toStartWith("# yaml-language-server: $schema=corium.schema.json\n");
+  expect(host.text("/sites/corium.schema.json")).toBe((await runCctl(host, ["schema"])).out);
+  expect(await init("/sites/b.yaml")).toMatchObject({ status: 0, err: "" });
+  host.put("/sites/corium.schema.json", "{}");
+  expect((await init("/sites/c.yaml")).err).toContain("cctl schema > /sites/corium.schema.json");
+  expect(host.text("/sites/corium.schema.json")).toBe("{}");
+  expect((await init("-")).out).not.toContain("$schema");
+});
+
 test.each(["", "/home/ann"])("cluster render needs no store and creates none, with HOME=%p", async (home) => {
   const host = fakeHost();
   const { status, err } = await runCctl(host, RENDER, { stdin, home });
