@@ -26,8 +26,8 @@ export interface ErrorBody {
   /** A human-readable message that describes the error and what to do about it. */
   readonly error: string;
   /**
-   * A machine-readable code, such as `would-bootstrap`, `claim-first`, `immutable`, `busy`, `patch-overrides` or
-   * `coordinated`.
+   * A machine-readable code, such as `claim-first` or `busy`. In the OpenAPI document, `examples` lists this release's
+   * codes. Expect others too: errno names such as `ENOSPC`, and the codes of later releases.
    *
    * @asType string
    */

@@ -12,6 +12,7 @@ import { formatCommandHelp, formatHelpOverview } from "../cctl/cli/help.ts";
 import { cctlCommands } from "../cctl/command-table.ts";
 import { offlineCommandUsages } from "../cctl/commands/offline.ts";
 import { AUTHENTICATED_ROUTES } from "../supervisor/server/routes/all.ts";
+import { API_TAGS, getRouteTag } from "./openapi/tags.ts";
 import { explainAllFields, type FieldDocumentation } from "../config/explain.ts";
 import { DOCUMENT_FINDING_CODES } from "../config/messages/codes.ts";
 import { PLANNING_FINDING_CODES } from "../provision/machine/finding-codes.ts";
@@ -190,12 +191,16 @@ ${sections.join("\n\n")}
 }
 
 function apiPage(): string {
-  const rows = AUTHENTICATED_ROUTES.map((route) => [
+  const toRow = (route: (typeof AUTHENTICATED_ROUTES)[number]): string[] => [
     `${route.method} \`${route.path.replaceAll(/:(\w+)/g, "{$1}")}\``,
     route.role,
     route.summary,
     (route.query ?? []).map(({ name, description }) => `\`${name}\`: ${description}`).join("; "),
-  ]);
+  ];
+  const sections = API_TAGS.map(({ name, description }) => {
+    const rows = AUTHENTICATED_ROUTES.filter((route) => getRouteTag(route) === name).map(toRow);
+    return `## Routes: ${name}\n\n${description}.\n\n${markdownTable(["route", "role", "description", "query parameters"], rows)}`;
+  });
   const bounds = [
     ["request head", `${DEFAULT_LISTENER_LIMITS.headMs / 1000} s, ${DEFAULT_LISTENER_LIMITS.headBytes / 1024} KiB`],
     [
@@ -230,7 +235,7 @@ An error response has the body \`{error, reason?, problems?, refused?, operation
 401 (certificate), 403 (role), 404, 405, 408, 409 (conflicts with the node's state or role), 412 (another document was applied in
 the meantime), 413, 414, 415, 429, 431 or 503 (the state database or systemd is unavailable).
 
-${markdownTable(["route", "role", "description", "query parameters"], rows)}
+${sections.join("\n\n")}
 
 ## A locked node
 

@@ -16,7 +16,7 @@ export type ErrorCode = ListedCode | ClientErrorCode | `E${Uppercase<string>}` |
 export const toErrorCode = (code: string): ErrorCode => code as ErrorCode;
 
 /** Keep this list sorted. */
-type ListedCode =
+export type ListedCode =
   | "adopt"
   | "alive"
   | "already-open"

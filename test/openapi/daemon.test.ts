@@ -101,7 +101,7 @@ async function bun(...argv: readonly string[]): Promise<{ readonly status: numbe
 }
 
 test("the client of docs/guides/use-the-api.md is generated, compiles, and reads the status over TLS", async () => {
-  const [steps, client] = await readGuideCodeBlocks("docs/guides/use-the-api.md");
+  const [steps, client] = (await readGuideCodeBlocks("docs/guides/use-the-api.md")).slice(-2);
   const guideCommands = (start: string): readonly string[] =>
     (steps?.text.split("\n") ?? []).filter((line) => line.startsWith(start)).map((line) => line.slice(start.length));
   for (const line of guideCommands("cctl ")) await cctl(line);

@@ -1,9 +1,11 @@
 /** Gives the OpenAPI generator and the response validator faults that they must detect. */
 import { describe, expect, test } from "bun:test";
+import committed from "../../api/openapi.json";
 import { jsonResponse } from "../../supervisor/server/problem.ts";
 import type { Route } from "../../supervisor/server/route.ts";
 import { findOpenApiViolations, findOpenApiOperation, strictOpenApiDocument } from "./validate-response.ts";
 import { DOCUMENTED_ROUTES, type DocumentedRoute, buildOpenApiDocument } from "./openapi-document.ts";
+import { API_TAGS } from "./tags.ts";
 
 const time = { method: "GET", path: "/v1/time", role: "readonly", summary: "" } as const;
 
@@ -19,6 +21,28 @@ describe("the OpenAPI document", () => {
       const typed = schemas.filter(({ schema }) => ["$ref", "type", "anyOf"].some((keyword) => keyword in schema));
       expect([operationId, typed.length]).toEqual([operationId, Math.max(1, schemas.length)]);
     }
+  });
+
+  test("tags operations by their path, and marks the internal ones", () => {
+    expect(findOpenApiOperation("GET", "/metrics")).toMatchObject({ tags: ["node"] });
+    expect(findOpenApiOperation("POST", "/v1/upgrade/apply")).toMatchObject({ tags: ["upgrade"] });
+    expect(findOpenApiOperation("POST", "/v1/upgrade/apply")).not.toHaveProperty("x-internal");
+    expect(findOpenApiOperation("POST", "/v1/upgrade/lease")).toMatchObject({ tags: ["internal"], "x-internal": true });
+    const used = DOCUMENTED_ROUTES.map(({ path }) => path.split("/")[2]);
+    expect(used).toContainValues(API_TAGS.flatMap(({ segments = [] }) => segments));
+  });
+
+  test("lists the reason codes, among them the documented ones, and allows others", async () => {
+    const { reason } = committed.components.schemas.ErrorBody.properties;
+    const page = await Bun.file(`${import.meta.dir}/../../docs/reference/api-conventions.md`).text();
+    const documented = [...page.matchAll(/^\| `([a-z-]+)`/gm)].map(([, code = ""]) => code);
+    expect(documented).toContain("busy");
+    expect(reason.examples).toContainValues(documented);
+    expect(reason).not.toHaveProperty("enum");
+  });
+
+  test("has no boolean schema for an array's items, which openapi-python-client rejects", () => {
+    expect(JSON.stringify(committed).match(/"items":(?:true|false)/g)).toBeNull();
   });
 
   test("cannot be built with a missing or duplicate route ID, a route without a response type, or an unused response type", () => {

@@ -20,6 +20,7 @@ import {
   RESTORE_PEER_CHECK_ROUTE,
   signedPeerMessageSchema,
 } from "../../supervisor/restore/peer-message.ts";
+import { API_TAGS, getRouteTag } from "./tags.ts";
 import type { JsonSchemaNode, ApiJsonSchemas } from "./types.ts";
 
 /** A route as the OpenAPI document describes it. A route without a role needs no client certificate. */
@@ -130,6 +131,7 @@ export function buildOpenApiDocument(routes: readonly DocumentedRoute[], { answe
     },
     servers: [{ url: `https://{node}:${API_PORT}`, variables: { node: { default: "localhost" } } }],
     security: [{ operator: [] }],
+    tags: API_TAGS.map(({ name, description }) => ({ name, description })),
     paths,
     components: {
       securitySchemes: {
@@ -162,10 +164,13 @@ export function buildOpenApiDocument(routes: readonly DocumentedRoute[], { answe
 
 function buildOperation(route: DocumentedRoute, responseSchema: JsonSchemaNode): object {
   const parameters = buildParameters(route);
+  const tag = getRouteTag(route);
   return {
     operationId: route.id,
+    tags: [tag],
     summary: route.summary,
     description: responseSchema.description,
+    "x-internal": tag === "internal" ? true : undefined,
     "x-corium-role": route.role,
     "x-corium-dry-run": route.method === "GET" ? undefined : supportsDryRun(route),
     security: route.role === undefined ? [] : route.role === "sender" ? [{ sender: [] }] : undefined,
@@ -206,7 +211,13 @@ function buildRequestBody({ body, bytes }: DocumentedRoute): object | undefined 
     return { required: true, description: bytes, content: { "application/octet-stream": { schema: BYTES } } };
   }
   if (body === undefined) return undefined;
-  const { $schema: _dialect, ...schema } = z.toJSONSchema(body.schema, { io: "input" });
+  const { $schema: _dialect, ...schema } = z.toJSONSchema(body.schema, {
+    io: "input",
+    override: ({ jsonSchema }) => {
+      // openapi-python-client rejects a boolean schema here, and a tuple's maxItems says the same.
+      if (jsonSchema.items === false) delete jsonSchema.items;
+    },
+  });
   return {
     required: true,
     description: `at most ${body.limitBytes} bytes`,

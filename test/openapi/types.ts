@@ -49,6 +49,9 @@ export function generateApiJsonSchemas(): ApiJsonSchemas {
   const text = JSON.stringify(definitions).replaceAll("#/definitions/", "#/components/schemas/");
   const { ResponsesByOperation, ...named } = JSON.parse(text) as Record<string, JsonSchemaNode>;
   Object.assign(named, DOCUMENT_TYPE_SCHEMAS);
+  // An enum would make generated clients fail on a code that a later release adds.
+  const codes = generator.createSchema("ListedCode").definitions?.["ListedCode"] as JsonSchemaNode;
+  Object.assign(named["ErrorBody"]?.properties?.["reason"] ?? {}, { examples: codes["enum"] });
   const schemas = Object.fromEntries(Object.entries(named).toSorted(([a], [b]) => (a < b ? -1 : 1)));
   // The mapped type drops the comments of the table's entries.
   const table = generator.createSchema("ApiRoutes").definitions?.["ApiRoutes"] as JsonSchemaNode | undefined;

@@ -30,7 +30,8 @@ export const STATUS_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/health",
     role: "readonly",
-    summary: "Get the node's health",
+    summary:
+      "Check that the API responds; health checks run only with verdict=true, and an unhealthy node also returns 200",
     query: [
       {
         name: "verdict",
