@@ -21,7 +21,7 @@ import { formatDocumentPath, toUniquePathKey, type DocumentFieldPath } from "./p
 import { objectFromEntriesSafely } from "./schema/walk.ts";
 import { describeUnknownTag, describeYamlError } from "./yaml-error.ts";
 
-const MAX_ALIASED_VALUES = 10_000;
+export const MAX_ALIASED_VALUES = 10_000;
 const MAX_INDENTATION_CHARS = 4 * 1024 * 1024;
 /** YAML's limit for single-line keys is applied to explicit `? key` too, because every path below a key repeats it. */
 const MAX_KEY_LENGTH = 1024;

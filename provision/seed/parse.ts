@@ -1,26 +1,11 @@
-/** Parses the YAML files of a NoCloud seed, and finds the host name in them. */
-import { LineCounter, parseDocument } from "yaml";
+/** Finds the host name in the files of a NoCloud seed. */
 import { z } from "zod";
 import { isDnsLabel } from "../../config/names.ts";
 import type { NoCloudSeed } from "../../config/source.ts";
 import { isMeantForCorium, unwrapUserData } from "../../config/user-data.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { decodeUserText } from "../../lib/core/text.ts";
-
-/** Every scalar stays a string, so that a name such as 0123 keeps its spelling. An empty file is an empty map. */
-export function parseSeedYaml(bytes: Uint8Array): Result<unknown, string> {
-  const lineCounter = new LineCounter();
-  try {
-    const options = { schema: "failsafe", merge: true, uniqueKeys: false, logLevel: "error", lineCounter } as const;
-    const document = parseDocument(decodeUserText(bytes), options);
-    const [error] = document.errors;
-    // The library's message quotes the text, which may hold a password.
-    if (error !== undefined) return err(`invalid YAML on line ${lineCounter.linePos(error.pos[0]).line}`);
-    return ok(document.toJS() || {});
-  } catch {
-    return err("the YAML is nested too deeply, or has unknown or too many aliases");
-  }
-}
+import { parseSeedYaml } from "./yaml.ts";
 
 const namesSchema = z.object({ "local-hostname": z.string().optional(), hostname: z.string().optional() });
 

@@ -2,6 +2,7 @@
  * Renders a seed's interfaces as networkd files. Like those for `ip=`, they belong to the machine and not to the document,
  * so no apply, upgrade or drift check touches them.
  */
+import { matchesGlob } from "node:path";
 import { getIpFamily } from "../../config/ip.ts";
 import { isMacAddress } from "../../config/names.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
@@ -9,65 +10,137 @@ import { err, ok, type Result } from "../../lib/core/result.ts";
 import { NETWORKD_DIRECTORY, NETWORKD_FILE_PREFIX, renderNetworkdFiles } from "../../render/network.ts";
 import { isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
 import { linkMatchesId } from "../network/parse.ts";
-import type { SeedInterface } from "./network-config.ts";
+import { getsAddress, type NetworkdSetting, type SeedInterface } from "./model.ts";
+import { planSeedMetrics, type SeedMetrics } from "./route-metrics.ts";
 
 /** networkd uses the first file that matches, and this prefix sorts after the document's files and before DHCP (80-). */
 export const SEED_LINK_FILE_PREFIX = "60-corium-seed-";
-/** A seed's routes rank after the document's (100) and before those from DHCP (1024). */
-const BASE_ROUTE_METRIC = 512;
 
 /** Returns true for the networkd files that make a machine reachable: the document's links and the seed's. */
 export const isUplinkFileName = (name: string): boolean =>
   name.startsWith(NETWORKD_FILE_PREFIX) || name.startsWith(SEED_LINK_FILE_PREFIX);
 
+/** Adds each entry that is skipped to `warnings`, and fails if that leaves none of the seed's addresses. */
 export function renderSeedLinkFiles(
   interfaces: readonly SeedInterface[],
   links: readonly NetworkLink[],
+  warnings: string[] = [],
 ): Result<readonly RenderedFile[], string> {
   const nics = links.filter(isPhysicalNic);
-  const filesByNic = new Map<NetworkLink, readonly RenderedFile[]>();
-  for (const [index, entry] of interfaces.entries()) {
-    const isByMac = isMacAddress(entry.match);
-    // A seed for another image calls the only interface eth0 or ens3, whatever its name is here.
-    const isOnlyChoice = !isByMac && interfaces.length === 1 && nics.length === 1;
-    const matching = isOnlyChoice ? nics : nics.filter((nic) => matchesInterface(nic, entry.match));
+  const problems: string[] = [];
+  const entryByNic = matchEntries(interfaces, nics, problems);
+  const used = [...new Set(entryByNic.values())];
+  if (!used.some(getsAddress)) {
+    if (interfaces.some(getsAddress)) return err(problems[0] ?? "");
+    if (used.length > 0 && entryByNic.size === nics.length) return err("it leaves every interface without an address");
+  }
+  warnings.push(...problems.map((problem) => `an entry is skipped: ${problem}`), ...used.flatMap(lintInterface));
+  const metrics = { 4: planSeedMetrics(interfaces, 4), 6: planSeedMetrics(interfaces, 6) };
+  return ok(
+    [...entryByNic].flatMap(([nic, entry]) =>
+      renderInterface(entry, isMacAddress(entry.match) ? entry.match : nic.name, metrics),
+    ),
+  );
+}
+
+/** Of two entries for an interface, one with an address wins, and then one without wildcards. */
+function matchEntries(
+  interfaces: readonly SeedInterface[],
+  nics: readonly NetworkLink[],
+  problems: string[],
+): ReadonlyMap<NetworkLink, SeedInterface> {
+  const rank = (entry: SeedInterface): number => (getsAddress(entry) ? 0 : 2) + Number(/[*?[]/.test(entry.match));
+  // A seed for another image calls the only interface eth0 or ens3, whatever its name is here.
+  const isOnlyChoice = interfaces.filter(getsAddress).length === 1 && nics.length === 1;
+  const entryByNic = new Map<NetworkLink, SeedInterface>();
+  for (const entry of interfaces.toSorted((a, b) => rank(a) - rank(b))) {
+    const { match } = entry;
+    const matchesAny = isOnlyChoice && getsAddress(entry) && !isMacAddress(match) && match !== "lo";
+    const matching = nics.filter((nic) => matchesAny || linkMatchesId(nic, match) || matchesGlob(nic.name, match));
     if (matching.length === 0 || (matching.length > 1 && entry.addresses.length > 0)) {
       const available = nics.map(({ name, mac }) => `${name} (${mac})`).join(", ");
-      return err(`${entry.match} must match exactly one of the interfaces ${available}`);
+      problems.push(`${match} must match exactly one of the interfaces ${available}`);
+      continue;
     }
     for (const nic of matching) {
-      if (filesByNic.has(nic)) return err(`two entries match the interface ${nic.name}`);
-      filesByNic.set(nic, renderInterface({ ...entry, match: isByMac ? entry.match : nic.name }, index));
+      const first = entryByNic.get(nic);
+      if (first === undefined) entryByNic.set(nic, entry);
+      else problems.push(`two entries match the interface ${nic.name}, which uses ${first.match} and not ${match}`);
     }
   }
-  return ok([...filesByNic.values()].flat());
+  return entryByNic;
 }
 
-function matchesInterface(nic: NetworkLink, match: string): boolean {
-  const pattern = match.replaceAll(".", "\\.").replaceAll("?", ".").replace(/\*+/g, ".*");
-  return linkMatchesId(nic, match) || new RegExp(`^${pattern}$`).test(nic.name);
+/** Router advertisements stay on unless the seed has a static IPv6 address, as on an interface without any settings. */
+const usesRouterAdvertisements = (entry: SeedInterface): boolean =>
+  entry.acceptsRouterAdvertisements ??
+  (entry.dhcp6 || (getsAddress(entry) && entry.addresses.every((address) => getIpFamily(address) === 4)));
+
+function lintInterface(entry: SeedInterface): readonly string[] {
+  const { match, routes, dnsServers, acceptsRouterAdvertisements } = entry;
+  if (!getsAddress(entry))
+    return routes.length + dnsServers.length > 0
+      ? [`${match} has no address, so its routes and DNS servers are not used`]
+      : [];
+  const hasIpv6Gateway = usesRouterAdvertisements(entry) || routes.some(({ to }) => to === "::/0");
+  if (hasIpv6Gateway || acceptsRouterAdvertisements === false) return [];
+  return [
+    `${match} has a static IPv6 address, so it takes no gateway from router advertisements without accept-ra: true`,
+  ];
 }
 
-function renderInterface(entry: SeedInterface, index: number): readonly RenderedFile[] {
-  const { match, addresses, dhcp4, mtu } = entry;
-  // Router advertisements stay on unless the seed has a static IPv6 address, as on an interface without any settings.
-  const dhcp6 = entry.dhcp6 || addresses.every((address) => getIpFamily(address) === 4);
-  const routes = entry.routes.map(({ to, via, metric = index }) => ({
+function renderInterface(
+  entry: SeedInterface,
+  match: string,
+  metrics: Readonly<Record<4 | 6, SeedMetrics>>,
+): readonly RenderedFile[] {
+  const { addresses, dhcp4, mtu, isOptional = false } = entry;
+  const acceptsRa = usesRouterAdvertisements(entry);
+  const routes = (getsAddress(entry) ? entry.routes : []).map(({ to, via, metric }) => ({
     to,
     ...(via !== undefined && { via }),
-    metric: BASE_ROUTE_METRIC + metric,
+    metric: metrics[getIpFamily(to)].ofRoute(entry, metric),
   }));
-  const link = { match, addresses: [...addresses], dhcp4, dhcp6, gateway: [], routes, optional: false };
+  const dhcp6 = entry.dhcp6 || acceptsRa;
+  const link = { match, addresses: [...addresses], dhcp4, dhcp6, gateway: [], routes, optional: isOptional };
+  const settings: readonly NetworkdSetting[] = [
+    ["Network", "IPv6AcceptRA", acceptsRa],
+    ["DHCPv6", "WithoutRA", acceptsRa ? undefined : "solicit"],
+    ["DHCPv4", "RouteMetric", metrics[4].ofDhcp(entry)],
+    ["IPv6AcceptRA", "RouteMetric", metrics[6].ofDhcp(entry)],
+    ...(entry.settings ?? []),
+  ];
   // The DNS servers belong to the link, so the document's dns.servers replace them as they do those from DHCP.
   const dnsLines = [
     ...entry.dnsServers.map((server) => `DNS=${server}`),
     ...entry.searchDomains.map((domain) => `Domains=${domain}`),
   ];
-  return renderNetworkdFiles({ links: [{ ...link, ...(mtu !== undefined && { mtu }) }] }).map((file) => ({
-    ...file,
-    path: `${NETWORKD_DIRECTORY}/${SEED_LINK_FILE_PREFIX}${match}.network`,
-    content: file.content
-      .replace(/^#.*/, "# Written by corium from the seed's network-config.")
-      .replace("[Network]", ["[Network]", ...dnsLines].join("\n")),
-  }));
+  return renderNetworkdFiles({ links: [{ ...link, ...(mtu !== undefined && { mtu }) }] }).map((file) => {
+    const sections = file.content.trimEnd().split("\n\n");
+    const firstRoute = sections.findIndex((section) => section.startsWith("[Route]"));
+    const edited = sections.map((section, index) =>
+      withSettings(section, [
+        ...settings,
+        ["Route", "GatewayOnLink", entry.routes[index - firstRoute]?.isOnLink || undefined],
+      ]),
+    );
+    return {
+      ...file,
+      path: `${NETWORKD_DIRECTORY}/${SEED_LINK_FILE_PREFIX}${match}.network`,
+      content: `${edited.join("\n\n")}\n`
+        .replace(/^#.*/, "# Written by corium from the seed's network-config.")
+        .replace("[Network]", ["[Network]", ...(getsAddress(entry) ? dnsLines : [])].join("\n")),
+    };
+  });
+}
+
+/** Replaces or adds the lines of those settings that belong to this section of a networkd file. */
+function withSettings(section: string, settings: readonly NetworkdSetting[]): string {
+  const lines = section.split("\n");
+  for (const [name, key, value] of settings) {
+    if (value === undefined || lines[0] !== `[${name}]`) continue;
+    const index = lines.findIndex((line) => line.startsWith(`${key}=`));
+    lines[index < 0 ? lines.length : index] = `${key}=${value === true ? "yes" : value === false ? "no" : value}`;
+  }
+  return lines.join("\n");
 }

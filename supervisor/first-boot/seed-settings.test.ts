@@ -139,6 +139,14 @@ test.each<[string, NoCloudSeed[]]>([
   expect(warnings().join()).toContain(warning);
 });
 
+test("sets the address beside settings that are skipped, and names the first 20 of them", async () => {
+  const { run, warnings } = createSite();
+  const unknown = Array.from({ length: 22 }, (_, index) => `k${index}: on`).join(", ");
+  const networkConfig = Buffer.from(`version: 2\nethernets: {eno1: {addresses: [${STATIC}], ${unknown}}}`);
+  expect(await run([{ ...proxmox, networkConfig }])).toEqual(["vm101", STATIC]);
+  expect(warnings().join()).toContain("ethernets.eno1.k19 is skipped: it is not supported; and 2 more; correct it");
+});
+
 test("warns about a link of the seed that does not come up", async () => {
   const { run, network, warnings } = createSite();
   network.unplugged = ["eno1"];

@@ -17,6 +17,8 @@ import { replaceSeedLinkFiles } from "../../provision/seed/set-network.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { bootstrapNetworkDependencies } from "./load-document.ts";
 
+const MAX_LISTED_WARNINGS = 20;
+
 export async function applySeedSettings(services: BootstrapServices): Promise<Result<void, AppError>> {
   const { host, paths, reporter, readSeeds } = services;
   if (readSeeds === undefined) return ok(undefined);
@@ -69,12 +71,20 @@ async function applyNetworkConfig(
     ignore("ip= on the kernel command line takes precedence");
     return replaceSeedLinkFiles(ports, []);
   }
-  const interfaces = parseNetworkConfig(networkConfig);
+  const warnings: string[] = [];
+  const interfaces = parseNetworkConfig(networkConfig, warnings);
   if (!interfaces.ok) return ignore(interfaces.error);
   const network = await readNetwork(host);
   if (!network.ok) return network;
-  const files = renderSeedLinkFiles(interfaces.value, network.value.links);
+  const files = renderSeedLinkFiles(interfaces.value, network.value.links, warnings);
   if (!files.ok) return ignore(files.error);
+  if (warnings.length > 0) {
+    const more = warnings.length > MAX_LISTED_WARNINGS ? [`and ${warnings.length - MAX_LISTED_WARNINGS} more`] : [];
+    const listed = [...warnings.slice(0, MAX_LISTED_WARNINGS), ...more].join("; ");
+    ports.warn(
+      `network-config on ${device} is used only in part: ${listed}; correct it, or use links and dns in the document`,
+    );
+  }
   ports.report(`applying network-config from ${device}`);
   return replaceSeedLinkFiles(ports, files.value);
 }

@@ -1,0 +1,72 @@
+/** Parses the YAML files of a seed, within a document's limits on size, depth and aliases. */
+import { type Document, isAlias, isMap, isScalar, isSeq, LineCounter } from "yaml";
+import {
+  MAX_ALIASED_CHARS,
+  MAX_DOCUMENT_BYTES,
+  MAX_YAML_DEPTH,
+  parseYamlStream,
+  resolveAliases,
+} from "../../config/compose.ts";
+import { listMapEntries } from "../../config/merge-keys.ts";
+import { yamlErrorMessages } from "../../config/messages/decode.ts";
+import { MAX_ALIASED_VALUES } from "../../config/yaml.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
+import { decodeUserText } from "../../lib/core/text.ts";
+
+const TOO_DEEP = yamlErrorMessages.tooDeep().message;
+
+/**
+ * Every scalar stays a string, so that a name such as 0123 keeps its spelling, and null is the empty string. An empty file
+ * is an empty map. Of two equal keys the last one wins, as in cloud-init.
+ */
+export function parseSeedYaml(bytes: Uint8Array): Result<unknown, string> {
+  if (bytes.length > MAX_DOCUMENT_BYTES) return err("the file is larger than 1 MiB");
+  const lines = new LineCounter();
+  const failAt = (offset: number, problem = "invalid YAML") => err(`${problem} on line ${lines.linePos(offset).line}`);
+  const parsed = parseYamlStream(decodeUserText(bytes), lines, (document) => document);
+  if (parsed.kind !== "composed") return failAt(parsed.offset, parsed.kind === "too-deep" ? TOO_DEEP : undefined);
+  const [document, second] = parsed.documents;
+  if (document === undefined) return ok({});
+  // The library's message quotes the text, which may hold a password.
+  const errorAt = document.errors[0]?.pos[0] ?? second?.range[0];
+  if (errorAt !== undefined) return failAt(errorAt);
+  try {
+    return ok(toPlainValue(document) || {});
+  } catch (error) {
+    if (error instanceof RangeError) return err(error.message);
+    throw error;
+  }
+}
+
+/** Throws a RangeError at a limit. The library's own conversion searches the whole file for each alias. */
+function toPlainValue(document: Document.Parsed): unknown {
+  const aliases = resolveAliases(document);
+  const aliased = { values: 0, chars: 0 };
+  function checkLimits(depth: number, isAliased: boolean, text = ""): void {
+    if (depth > MAX_YAML_DEPTH) throw new RangeError(TOO_DEEP);
+    if (!isAliased) return;
+    aliased.chars += text.length;
+    if (aliased.chars > MAX_ALIASED_CHARS) throw new RangeError(yamlErrorMessages.aliasesTooLarge().message);
+    if (++aliased.values > MAX_ALIASED_VALUES) throw new RangeError(yamlErrorMessages.aliasBomb().message);
+  }
+  function convert(node: unknown, depth: number, isAliased: boolean): unknown {
+    if (isAlias(node)) {
+      if (!aliases.has(node)) throw new RangeError("aliases must refer to an earlier anchor");
+      return convert(aliases.get(node), depth, true);
+    }
+    const text = isScalar(node) && node.value !== null ? node.source : "";
+    checkLimits(depth, isAliased, text);
+    if (isSeq(node)) return node.items.map((item) => convert(item, depth + 1, isAliased));
+    if (!isMap(node)) return text;
+    const entries = listMapEntries(node, aliases, (at, level) => checkLimits(level, isAliased || at !== undefined));
+    return Object.fromEntries(
+      entries.map(({ pair, mergedAt }) => {
+        const [key, value] = [pair.key, pair.value].map((part) =>
+          convert(part, depth + 1, isAliased || mergedAt !== undefined),
+        );
+        return [typeof key === "string" ? key : "?", value];
+      }),
+    );
+  }
+  return convert(document.contents, 0, false);
+}
