@@ -10,7 +10,7 @@ type JsonSchema = Record<string, unknown>;
 const DOCUMENT = { $ref: "#/$defs/document" };
 const CLUSTER_FILE = { $ref: "#/$defs/clusterFile" };
 
-/** The condition uses no `properties`, because editors would offer those as completions. */
+/** The condition holds if none of the keys is present. It avoids `properties`, which editors offer as completions. */
 const ifAnyKey = (keys: readonly string[], present: JsonSchema, absent: JsonSchema): JsonSchema => ({
   if: { patternProperties: { [`^(${keys.join("|")})$`]: false } },
   // oxlint-disable-next-line unicorn/no-thenable -- the keyword of JSON Schema
