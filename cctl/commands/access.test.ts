@@ -112,7 +112,7 @@ test("prints the kubeconfig even if the node warns about the certificate", async
     CONFIG,
     `${EMERGENCY_NOTE}cctl: warning: the certificate does not name it\n`,
   ]);
-  expect(sentRequests()).toEqual(["GET /v1/kubeconfig?server=163.0.0.1%3A6443"]);
+  expect(sentRequests()).toEqual(["GET /v1/kubeconfig?server=163.0.0.1%3A6443", "GET /v1/node"]);
 });
 
 test("writes a file with mode 0600, and refuses an existing file before creating a credential", async () => {

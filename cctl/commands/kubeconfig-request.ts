@@ -8,6 +8,8 @@ import {
 import type { QueryString } from "../../api/requests.ts";
 import type { KubeconfigAnswer } from "../../api/wire.ts";
 import { parseDuration } from "../../config/duration.ts";
+import { withSiteNames } from "../../k0s/access/render.ts";
+import { formatRehearsalName } from "../../lib/archive/cluster-id.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -51,11 +53,14 @@ export async function requestKubeconfig(
   const response = await (grant
     ? issueGrant(context, client, grant, server)
     : fetchEmergencyKey(context, client, server));
-  if (!response.ok || server !== undefined) return response;
+  if (!response.ok) return response;
   const status = await client.get("/v1/node");
-  const host = status.ok ? findTunnelInUse(status.value.json, client.pin.address) : undefined;
-  if (host === undefined) return response;
-  const json = buildTunnelKubeconfig(response.value.json, host);
+  if (!status.ok) return response;
+  const [node, answer] = [status.value.json, response.value.json];
+  const clusterName = node.rehearsal ? formatRehearsalName(node.rehearsal.cluster) : node.cluster;
+  const named = clusterName ? { ...answer, kubeconfig: withSiteNames(answer.kubeconfig, clusterName) } : answer;
+  const host = server === undefined ? findTunnelInUse(node, client.pin.address) : undefined;
+  const json = host === undefined ? named : buildTunnelKubeconfig(named, host);
   return ok({ ...response.value, json, body: JSON.stringify(json) });
 }
 

@@ -13,6 +13,7 @@ import { ADMIN_KUBECONFIG_PATH, K0S_DATA_DIR } from "../paths.ts";
 import { describeK0sFailure } from "../service/control.ts";
 import { buildGrantBinding, formatBindingName, GRANT_KEY, parseGrantBinding } from "./binding.ts";
 import { formatGrantSubject, type GrantRecord, type GrantStore, type NewGrant } from "./model.ts";
+import { withSiteNames } from "./render.ts";
 
 const BINDINGS_PATH = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
 const REQUEST_LIMITS = { timeoutMs: 15_000, maxBytes: 16 * 1024 * 1024 } as const;
@@ -31,8 +32,8 @@ export const createGrantStore = (host: Host): GrantStore => ({
     if (!Array.isArray(items)) return fail("kubernetes", "the Kubernetes API did not return a list");
     return ok(items.flatMap((item) => parseGrantBinding(item) ?? []));
   },
-  async issue(grant, server) {
-    const kubeconfig = await createKubeconfig(host, grant, server);
+  async issue(grant, server, clusterName = "corium") {
+    const kubeconfig = await createKubeconfig(host, grant, server, clusterName);
     if (!kubeconfig.ok) return kubeconfig;
     const created = await callBindingsApi(host, "", buildGrantBinding(grant));
     return created.ok ? kubeconfig : created;
@@ -46,7 +47,12 @@ async function readCaFile(host: Host, suffix: "crt" | "key"): Promise<Result<str
 }
 
 /** `k0s kubeconfig create` is not used, because it leaves the user's key in k0s's directory, and so in every backup. */
-async function createKubeconfig(host: Host, grant: NewGrant, server: string): Promise<Result<Secret, AppError>> {
+async function createKubeconfig(
+  host: Host,
+  grant: NewGrant,
+  server: string,
+  clusterName: string,
+): Promise<Result<Secret, AppError>> {
   const [certificate, key] = await Promise.all([readCaFile(host, "crt"), readCaFile(host, "key")]);
   if (!certificate.ok) return certificate;
   if (!key.ok) return key;
@@ -64,7 +70,7 @@ async function createKubeconfig(host: Host, grant: NewGrant, server: string): Pr
     "client-certificate-data": encodeBase64(client.certificate),
     "client-key-data": encodeBase64(client.privateKey),
   };
-  // The cluster and the context have the names that k0s gives them in its admin kubeconfig, which scripts may use.
+  // The context has the name that k0s gives it in its admin kubeconfig, which scripts may use.
   const config = {
     apiVersion: "v1",
     kind: "Config",
@@ -73,7 +79,7 @@ async function createKubeconfig(host: Host, grant: NewGrant, server: string): Pr
     "current-context": "Default",
     users: [{ name, user }],
   };
-  return ok(new Secret("kubeconfig", stringify(config, { lineWidth: 0 })));
+  return ok(new Secret("kubeconfig", withSiteNames(stringify(config, { lineWidth: 0 }), clusterName)));
 }
 
 async function deleteBindings(host: Host, grants: readonly GrantRecord[]): Promise<Result<void, AppError>> {

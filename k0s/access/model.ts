@@ -27,7 +27,7 @@ export interface GrantStore {
   readonly readAuthority: () => Promise<Result<string, AppError>>;
   readonly list: () => Promise<Result<readonly GrantRecord[], AppError>>;
   /** Stores the grant, and returns its kubeconfig for the API server at the URL `server`. */
-  readonly issue: (grant: NewGrant, server: string) => Promise<Result<Secret, AppError>>;
+  readonly issue: (grant: NewGrant, server: string, clusterName?: string) => Promise<Result<Secret, AppError>>;
   readonly remove: (grants: readonly GrantRecord[]) => Promise<Result<void, AppError>>;
 }
 

@@ -58,6 +58,8 @@ async function issue(flags: string): Promise<string> {
 testNeeding(KUBERNETES_BINARIES, "a revoked kubeconfig is refused, even after its user gets a new one", async () => {
   const leaked = await issue("--user eve");
   expect(await tryAs(leaked, WRITE)).toBe("allowed");
+  expect(leaked).toMatch(/^current-context: corium-[\da-f]{8}$/m);
+  expect(await tryAs(leaked, [...READ, "--context", "Default"])).toBe("allowed");
   await cctl("access kubeconfig revoke n2 --user eve --yes");
   await issue("--user eve");
   expect([await tryAs(leaked, READ), await tryAs(leaked, WRITE)]).toEqual(["forbidden", "forbidden"]);

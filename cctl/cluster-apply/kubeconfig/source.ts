@@ -10,6 +10,7 @@ import { getMachineEndpoint } from "../../../config/cluster/model.ts";
 import type { Document } from "../../../config/document.ts";
 import { isInAnyRange } from "../../../config/ip.ts";
 import { getValueAtPath } from "../../../config/path.ts";
+import { withSiteNames } from "../../../k0s/access/render.ts";
 import { type AppError, appError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
@@ -28,6 +29,7 @@ interface Controller {
 }
 
 export interface KubeconfigSource {
+  readonly clusterName: string;
   readonly controllers: readonly Controller[];
   /** Absent if the controllers run an older release. */
   readonly listed?: KubeconfigGrantsAnswer;
@@ -77,18 +79,19 @@ export async function findKubeconfigSource(
   const older: Controller[] = [];
   for (const [index, controller] of controllers.entries()) {
     const listed = await controller.client.get("/v1/kubeconfigs");
-    if (listed.ok) return ok({ controllers: controllers.slice(index), listed: listed.value.json });
+    if (listed.ok)
+      return ok({ clusterName: cluster.name, controllers: controllers.slice(index), listed: listed.value.json });
     if (isUnknownRoute(listed.error)) older.push(controller);
     else errors.push(listed.error);
   }
   const outage = errors.find((error) => error.code !== "unreachable");
-  if (older.length > 0 && outage === undefined) return ok({ controllers: older });
+  if (older.length > 0 && outage === undefined) return ok({ clusterName: cluster.name, controllers: older });
   return noKubeconfigFailure(outage ?? errors.at(-1) ?? NO_CONTROLLER);
 }
 
 export async function issueKubeconfig(
   { clock }: CctlContext,
-  { controllers, listed }: KubeconfigSource,
+  { clusterName, controllers, listed }: KubeconfigSource,
 ): Promise<Result<IssuedKubeconfig, AppError>> {
   let cause = NO_CONTROLLER;
   for (const { name, client, serverHost } of controllers) {
@@ -100,7 +103,7 @@ export async function issueKubeconfig(
       if (!isUnknownRoute(response.error)) cause = response.error;
       continue;
     }
-    const { json } = response.value;
+    const json = { ...response.value.json, kubeconfig: withSiteNames(response.value.json.kubeconfig, clusterName) };
     const answer = serverHost === undefined ? json : buildTunnelKubeconfig(json, serverHost);
     const authority = /certificate-authority-data: *([\w+/=]+)/.exec(answer.kubeconfig)?.[1] ?? "";
     const login = findKubeconfigLogin(answer.kubeconfig, authority, clock.nowMs());

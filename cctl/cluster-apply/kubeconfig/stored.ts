@@ -1,5 +1,6 @@
 /** Keeps the last kubeconfig that `cluster apply` issued in the store, so that a run elsewhere needs no new admin key. */
 import { dirname } from "node:path";
+import { withSiteNames } from "../../../k0s/access/render.ts";
 import { formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import type { ApplySession } from "../session.ts";
 import { findKubeconfigLogin, findValidGrant } from "./credentials.ts";
@@ -14,7 +15,7 @@ const getStoredPath = ({ context, record }: ApplySession): string =>
 /** Returns the stored kubeconfig only if it has this cluster's CA, and the cluster lists its grant as valid. */
 export async function readStoredKubeconfig(
   session: ApplySession,
-  { listed, controllers: [controller] }: KubeconfigSource,
+  { clusterName, listed, controllers: [controller] }: KubeconfigSource,
 ): Promise<IssuedKubeconfig | undefined> {
   const { files, clock } = session.context;
   const read = await files.readText(getStoredPath(session));
@@ -25,7 +26,8 @@ export async function readStoredKubeconfig(
   if (login?.status !== "usable" || grant?.expiresAt === undefined) return undefined;
   if (Date.parse(grant.expiresAt) - clock.nowMs() < MIN_REMAINING_MS) return undefined;
   const { server } = login.route;
-  return { kubeconfig: read.value, server, warnings: [], authority, login, grant, client: controller.client };
+  const kubeconfig = withSiteNames(read.value, clusterName);
+  return { kubeconfig, server, warnings: [], authority, login, grant, client: controller.client };
 }
 
 /** A failure is only a warning, because the operator already has the file. */

@@ -91,6 +91,11 @@ describe("GET /v1/kubeconfig", () => {
     expect(named.json["warnings"]).toEqual([]);
   });
 
+  test("names the current context after the cluster", async () => {
+    const { json } = await (await createNode()).api.call("GET", "/v1/kubeconfig");
+    expect(json["kubeconfig"]).toMatch(/^current-context: shop-[\da-f]{8}$/m);
+  });
+
   test("audits who fetched it and never records its content", async () => {
     const { api } = await createNode();
     await api.call("GET", "/v1/kubeconfig", { as: operatorCaller("admin") });

@@ -19,9 +19,12 @@ import {
   parseApiServerUrl,
   replaceKubeconfigServer,
 } from "../../../k0s/access/server.ts";
+import { withSiteNames } from "../../../k0s/access/render.ts";
 import { addClusterSettingsToToken, replaceJoinTokenServer } from "../../../k0s/access/token.ts";
 import { overlayNodeAddress, getVirtualIp } from "../../../k0s/addresses.ts";
 import type { JoinTokenAnswer, KubeconfigAnswer } from "../../../api/wire.ts";
+import { formatRehearsalName } from "../../../lib/archive/cluster-id.ts";
+import { readRehearsalRecord } from "../../../state/restored.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
 import { type RunningControllerConfig, requireController } from "../controller.ts";
 import { type ErrorResponse, jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
@@ -89,14 +92,14 @@ async function handleGetKubeconfig({
   if (!response.ok) return response.error;
   const atMs = host.clock.nowMs();
   state.audit.add({ atMs, requester, route: "GET /v1/kubeconfig", status: 200, outcome: "done" });
-  return jsonResponse(200, response.value);
+  return jsonResponse(200, response.value.answer);
 }
 
 /** Returns k0s's own admin kubeconfig, with the server that clients should use and any warnings about that server. */
 export async function readEmergencyKubeconfig(
   services: ApiServices,
   requestedServer: URL | undefined,
-): Promise<Result<KubeconfigAnswer, ErrorResponse>> {
+): Promise<Result<{ readonly answer: KubeconfigAnswer; readonly clusterName: string }, ErrorResponse>> {
   const { host } = services;
   const node = requireController(services);
   if (!node.ok) return node;
@@ -111,11 +114,14 @@ export async function readEmergencyKubeconfig(
   const { server } = rewritten.value;
   const pem = await readApiServerCertificate(host);
   const sanCheck = pem === undefined ? undefined : checkCertificateCoversHost(pem, urlHostWithoutBrackets(server));
-  return ok({
-    kubeconfig: rewritten.value.kubeconfig.reveal(),
+  const { name } = node.value.document.cluster;
+  const clusterName = readRehearsalRecord(services.state.meta) === undefined ? name : formatRehearsalName(name);
+  const answer = {
+    kubeconfig: withSiteNames(rewritten.value.kubeconfig.reveal(), clusterName),
     server: formatApiServerUrl(server),
     warnings: sanCheck?.isNamed === false ? [missingSanWarning(urlHostWithoutBrackets(server), sanCheck.names)] : [],
-  });
+  };
+  return ok({ answer, clusterName });
 }
 
 const missingSanWarning = (host: string, names: string): string =>

@@ -114,7 +114,7 @@ async function handleIssue({
   const { store, grants } = opened.value;
   const emergency = await readEmergencyKubeconfig(services, parseApiServerUrl(body.server ?? ""));
   if (!emergency.ok) return emergency.error;
-  const { server, warnings } = emergency.value;
+  const { server, warnings } = emergency.value.answer;
   const issuedBy = requester.kind === "operator" ? requester.name : requester.kind;
   const ofUser = (body.certificates ?? [])
     .map(({ issuer, serial }) => ({ issuer, serial: normalizeCertificateSerial(serial) ?? serial }))
@@ -128,7 +128,7 @@ async function handleIssue({
     expiresAt: new Date((Math.floor(nowMs / 1000) + body.lifetimeSeconds) * 1000).toISOString(),
     certificates: [...(caller === undefined ? [] : [{ issuer: caller.issuer, serial: caller.serial }]), ...ofUser],
   };
-  const issued = await store.issue(grant, server);
+  const issued = await store.issue(grant, server, emergency.value.clusterName);
   if (!issued.ok) return unavailable(issued.error);
   // A failure to prune is harmless: these grants give no access, and the next request tries again.
   const stale = grants.filter(({ expiresAt = "" }) => Date.parse(expiresAt) < nowMs - KEEP_EXPIRED_MS);
