@@ -48,6 +48,7 @@ const SYSTEM_DIRECTORIES: Readonly<Record<string, readonly string[]>> = {
   "test/kubernetes": ["Kubernetes"],
   "test/loop": ["disk tools"],
   "test/s3": ["S3 server"],
+  "test/sites": [],
 };
 
 const CLASS_NEEDS: Readonly<Partial<Record<TestClass, readonly string[]>>> = {

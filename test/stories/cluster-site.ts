@@ -58,7 +58,7 @@ function reportAddons({ machine: host, state, services: { status } }: StoryNode)
 
 export type ClusterSite = ReturnType<typeof createClusterSite>;
 
-export function createClusterSite() {
+export function createClusterSite(version?: string) {
   const operator = fakeHost({ nowMs: Date.now() });
   const nodes = new Map<string, StoryNode>();
   /** Also has the machines whose names newer ones have taken. */
@@ -177,6 +177,7 @@ export function createClusterSite() {
         addresses: async () => addressReaders.get(name)?.() ?? [`127.0.0.${number}`],
       },
       `127.0.0.${number}`,
+      version,
     );
     nodes.set(name, node);
     booted.push(node);
