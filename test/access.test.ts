@@ -11,7 +11,7 @@ import { realRandom } from "../lib/host/random.ts";
 import { createNodeCertificate } from "../lib/pki/issue.ts";
 import { createLegacyServerCertificate } from "./support/mint-server.ts";
 import { testNeeding } from "./runner/needs.ts";
-import { type TestDaemon, createDaemonHarness } from "./support/daemon.ts";
+import { type TestDaemon, createDaemonHarness, writeServerCertificate } from "./support/daemon.ts";
 import { type FakeHost, fakeHost } from "./support/fake-host.ts";
 import { parseBlockCommands, readGuideCodeBlocks } from "./support/guides.ts";
 import { type CctlResult, runCctl } from "./support/run-cctl.ts";
@@ -43,9 +43,7 @@ async function startClaimedNode(stateDir?: string): Promise<ClaimedNode> {
 
 async function withCertificate(mint: typeof createLegacyServerCertificate, nowMs: number): Promise<string> {
   const stateDir = program.newStateDir();
-  const pair = await mint({ hostname: "corium", nowMs, random: realRandom });
-  mkdirSync(join(stateDir, "api"), { recursive: true });
-  writeFileSync(join(stateDir, "api/server.pem"), pair.privateKey + pair.certificate, { mode: 0o600 });
+  writeServerCertificate(stateDir, await mint({ hostname: "corium", nowMs, random: realRandom }));
   return stateDir;
 }
 

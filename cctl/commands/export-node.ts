@@ -12,9 +12,18 @@ import { connectTimeoutMs } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readOwnCertificateEntry } from "../store/revocation-ledger.ts";
-import { queryEachNode, resolveTargetNodes, checkAllNodesWereReached } from "../cluster/each-node.ts";
+import {
+  type NodeQueryResults,
+  queryEachNode,
+  resolveTargetNodes,
+  checkAllNodesWereReached,
+} from "../cluster/each-node.ts";
 import type { CctlStore } from "../store/store.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
+import { LIST_TIMEOUT_MS, queryNodeStatuses } from "../nodes/query-nodes.ts";
+import { identifyAndRememberSites, indexStatuses } from "../sites/identify.ts";
+import { buildScrapeJobs, listServerNames, updateTrustedCertificates } from "../sites/prometheus.ts";
+import { type PinnedNode, sortNamedNodesFirst } from "../store/pins.ts";
 
 export const pkiExportCommand: CctlCommand = {
   words: ["pki", "export"],
@@ -26,7 +35,7 @@ export const pkiExportCommand: CctlCommand = {
 };
 
 interface ExportedNode {
-  /** The node's local name, sanitized for use as a file name and a Prometheus job name. */
+  /** The node's local name, sanitized for use as a file name. */
   readonly node: string;
   readonly address: string;
   /** The DNS name in the node's certificate. */
@@ -63,7 +72,9 @@ async function exportNodes(context: CctlContext, args: ParsedArguments): Promise
     );
   }
   const curl = exported.map((node) => curlLine(store, node));
-  const prometheus = { scrape_configs: exported.map((node) => scrapeJob(store, node)) };
+  const jobs = await exportScrapeJobs(context, pins.value, queried.value);
+  if (!jobs.ok) return jobs;
+  const prometheus = { scrape_configs: jobs.value };
   if (context.output === "text") {
     const files = exported.map(({ file, serverName }) => `# ${file} is issued for ${serverName}\n`).join("");
     const yaml = stringify(prometheus, { lineWidth: 0 });
@@ -91,7 +102,7 @@ async function fetchCertificate(
   if (!opened.ok) return opened;
   opened.value.close();
   const certificate = new X509Certificate(opened.value.certificate);
-  const serverName = /^DNS:([\w.-]+)(?:,|$)/.exec(certificate.subjectAltName ?? "")?.[1];
+  const [serverName] = listServerNames(certificate);
   const hint =
     "the node keeps its certificate until it is reset; curl can use --pinnedpubkey instead, but Prometheus cannot verify the node";
   if (serverName === undefined) return fail("no-name", `the certificate of ${at} has no usable DNS name`, { hint });
@@ -116,15 +127,29 @@ function curlLine(store: CctlStore, { file, address, serverName }: ExportedNode)
   return ["curl", "--cacert", file, ...identity, ...destination].map(shellQuote).join(" ");
 }
 
-/** Builds one Prometheus scrape job per node, because a job has only one trusted certificate and one server name. */
-const scrapeJob = (store: CctlStore, { node, file, address, serverName }: ExportedNode): object => ({
-  job_name: `corium-${node}`,
-  scheme: "https",
-  tls_config: {
-    ca_file: file,
-    server_name: serverName,
-    cert_file: store.path("certificate"),
-    key_file: store.path("key"),
-  },
-  static_configs: [{ targets: [address] }],
-});
+/** Unreachable nodes are targets too, because otherwise no alert would report that they are down. */
+async function exportScrapeJobs(
+  context: CctlContext,
+  pins: readonly PinnedNode[],
+  { there, away }: NodeQueryResults<{ readonly address: string; readonly pem: string }>,
+): Promise<Result<readonly object[], AppError>> {
+  const trusted = await updateTrustedCertificates(
+    context.store,
+    there.map(({ found }) => found.pem),
+  );
+  if (!trusted.ok) return trusted;
+  const reachedAt = new Map(there.map(({ node, found }) => [node.fingerprint, found.address]));
+  const statuses = await queryNodeStatuses(context, { names: [...reachedAt.values()], withinMs: LIST_TIMEOUT_MS });
+  if (!statuses.ok) return statuses;
+  if (context.io.signal.aborted) return fail("interrupted", "interrupted");
+  const sites = await identifyAndRememberSites(context, indexStatuses(statuses.value));
+  const pinsByFingerprint = Map.groupBy(sortNamedNodesFirst(pins), ({ fingerprint }) => fingerprint);
+  const targets = [...there, ...away]
+    .flatMap(({ node }) => pinsByFingerprint.get(node.fingerprint)?.[0] ?? [])
+    .map(({ address, fingerprint, name = address }) => {
+      const site = sites.get(address);
+      const labels = { node: name, ...(site && { cluster: site.name }) };
+      return { address: reachedAt.get(fingerprint) ?? address, labels, pem: trusted.value.get(fingerprint) };
+    });
+  return ok(buildScrapeJobs(context.store, targets));
+}

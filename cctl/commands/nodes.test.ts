@@ -152,9 +152,9 @@ describe("names", () => {
     const result = await cctl("nodes");
     expect([result.status, ...result.out.replace(/ +/g, " ").split("\n")]).toEqual([
       0,
-      "NAME ADDRESS ROLE CLUSTER PHASE RELEASE CONFIG HEALTH",
-      `n1 ${n1.address} worker shop in-service 0.1.0 in-sync healthy`,
-      "n2 127.0.0.1:1 - - - - - unreachable",
+      "NAME ADDRESS ROLE CLUSTER PHASE RELEASE CONFIG BACKUP HEALTH",
+      "n2 127.0.0.1:1 - - - - - unknown unreachable",
+      `n1 ${n1.address} worker shop in-service 0.1.0 in-sync unknown healthy`,
       "",
     ]);
     expect(result.err).toBe("cctl: n2 (127.0.0.1:1) refused the connection\n");
@@ -170,7 +170,7 @@ describe("names", () => {
     });
     const result = await cctl("nodes");
     expect([result.out, result.err]).toEqual([
-      expect.stringMatching(/- +not-authorised\n$/),
+      expect.stringMatching(/- +unknown +not-authorised\n$/),
       "cctl: n1: the client certificate was revoked\n",
     ]);
   });

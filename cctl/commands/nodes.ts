@@ -15,18 +15,22 @@ import {
   unknownNodeError,
 } from "../store/pins.ts";
 import { escapeControlChars, formatAlignedTable } from "../output/printable.ts";
-import { type NodeStatusResult, queryNodeStatuses } from "../nodes/query-nodes.ts";
-
-const STATUS_TIMEOUT_MS = 5_000;
+import { LIST_TIMEOUT_MS, type NodeStatusResult, queryNodeStatuses } from "../nodes/query-nodes.ts";
+import { formatBackupAge } from "../output/backup.ts";
+import { identifyAndRememberSites, indexStatuses } from "../sites/identify.ts";
+import type { SiteMember } from "../sites/model.ts";
+import { findLastBackupMs, groupBySite, rankNodeTrouble } from "../sites/select.ts";
+import { withNodeListReadOnce } from "../store/store.ts";
 
 export const knownNodeCommands: readonly CctlCommand[] = [
   {
     words: ["nodes"],
     operands: "",
-    summary: "List the nodes in the local list, with their status",
+    summary: "List the known nodes by cluster, with faults first",
     example: "cctl nodes --offline",
     flags: [{ name: "offline", help: "Show names, addresses and fingerprints without contacting the nodes" }],
-    run: (context, args) => (args.flags.has("offline") ? listPins(context) : list(context)),
+    run: (context, args) =>
+      args.flags.has("offline") ? listPins(context) : list({ ...context, store: withNodeListReadOnce(context.store) }),
   },
   {
     words: ["rename"],
@@ -55,15 +59,26 @@ async function listPins(context: CctlContext): Promise<Result<number, AppError>>
 }
 
 async function list(context: CctlContext): Promise<Result<number, AppError>> {
-  const results = await queryNodeStatuses(context, { withinMs: STATUS_TIMEOUT_MS });
+  const results = await queryNodeStatuses(context, { withinMs: LIST_TIMEOUT_MS });
   if (!results.ok) return results;
   if (context.io.signal.aborted) return fail("interrupted", "interrupted");
-  const nodes = results.value.map(({ pinned, status }) => ({
+  const sites = await identifyAndRememberSites(context, indexStatuses(results.value));
+  const members = results.value.map((result) => ({
+    ...result,
+    site: sites.get(result.pinned?.address ?? ""),
+    node: result.status.ok ? result.status.value.node : undefined,
+  }));
+  const nodes = members.map(({ pinned, site, status }) => ({
     ...pinned,
+    ...(site && { cluster: site.name }),
     ...(status.ok ? { status: status.value.node } : { error: status.error }),
   }));
-  const headers = ["NAME", "ADDRESS", "ROLE", "CLUSTER", "PHASE", "RELEASE", "CONFIG", "HEALTH"];
-  const shown = printNodeTable(context, nodes, headers, results.value.map(rowOf));
+  const rows = groupBySite(members, rankNodeTrouble).flatMap((group) => {
+    const backupAge = formatBackupAge(findLastBackupMs(group), context.clock.nowMs());
+    return group.map((member) => rowOf(member, backupAge));
+  });
+  const headers = ["NAME", "ADDRESS", "ROLE", "CLUSTER", "PHASE", "RELEASE", "CONFIG", "BACKUP", "HEALTH"];
+  const shown = printNodeTable(context, nodes, headers, rows);
   for (const { status } of context.output === "text" ? results.value : []) {
     if (!status.ok) context.io.err(`cctl: ${escapeControlChars(status.error.message, "line-feeds")}\n`);
   }
@@ -81,12 +96,11 @@ const HEALTH_LABEL_BY_ERROR: ReadonlyMap<string, string> = new Map([
   ["locked", "locked"],
 ]);
 
-function rowOf({ pinned, status }: NodeStatusResult): readonly string[] {
-  const identity = [pinned?.name ?? "-", pinned?.address ?? "-"];
-  if (!status.ok)
-    return [...identity, "-", "-", "-", "-", "-", HEALTH_LABEL_BY_ERROR.get(status.error.code) ?? "unknown"];
-  const { role = "-", cluster = "-", phase, os, config } = status.value.node;
-  return [...identity, role, cluster, phase, os.booted.version, config.state, describeHealth(status.value.node)];
+function rowOf({ pinned, status, site, node }: NodeStatusResult & SiteMember, backupAge: string): readonly string[] {
+  const health = status.ok ? describeHealth(status.value.node) : HEALTH_LABEL_BY_ERROR.get(status.error.code);
+  const identity = [pinned?.name, pinned?.address, node?.role, site?.name];
+  const state = [node?.phase, node?.os.booted.version, node?.config.state, backupAge, health ?? "unknown"];
+  return [...identity, ...state].map((cell) => cell ?? "-");
 }
 
 function printNodeTable(

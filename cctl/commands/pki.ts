@@ -14,6 +14,7 @@ import { OPERATOR_ROLES, type OperatorRole } from "../../lib/core/operator-role.
 import { printJsonOrYaml } from "../shell/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { formatColumns, toLabeledRows } from "../../lib/core/columns.ts";
+import { copySiteNames } from "../sites/identify.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { ledgerEntryFromPem } from "../store/revocation-entry.ts";
 import { readCertificateLedger, updateCertificateLedger } from "../store/revocation-ledger.ts";
@@ -254,6 +255,7 @@ async function issue(context: CctlContext, args: ParsedArguments): Promise<Resul
       : []),
   ]);
   if (!copied.ok) return copied;
+  await copySiteNames(context, other);
   const issued = await issueInto(context, other, authority, request.value);
   if (!issued.ok) return issued;
   context.io.out(

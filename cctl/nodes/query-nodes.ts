@@ -13,6 +13,8 @@ import { MAX_CONCURRENT_NODES, queryWithDeadline } from "./many-nodes.ts";
 
 /** How long a command waits for a status that it needs only to identify a node. */
 export const IDENTITY_TIMEOUT_MS = 30_000;
+/** How long a list of all nodes waits for each status. */
+export const LIST_TIMEOUT_MS = 5_000;
 
 export interface NodeStatusResult {
   /** The node's local name if that is unique, or else its address. */

@@ -3,7 +3,7 @@ import type { BackupManifest } from "../../lib/archive/model.ts";
 import { formatColumns } from "../../lib/core/columns.ts";
 import type { BackupsAnswer, BackupStanding } from "../../api/backup.ts";
 import { formatSize } from "../../lib/core/size.ts";
-import { escapeControlChars, formatAlignedTable } from "./printable.ts";
+import { escapeControlChars, formatAlignedTable, formatShortDuration } from "./printable.ts";
 import { formatTimestamp } from "./lists.ts";
 
 export function formatBackupList({ backups, problems }: BackupsAnswer): string {
@@ -38,4 +38,13 @@ export function formatBackupStatus({ schedule, good, due }: BackupStanding): str
   const last =
     good === undefined ? "none yet" : `last ${formatTimestamp(Date.parse(good.at))} (${formatSize(good.sizeBytes)})`;
   return escapeControlChars([schedule, last, ...(due === undefined ? [] : [`next ${due}`])].join(", "));
+}
+
+const CLOCK_TOLERANCE_MS = 300_000;
+
+/** Formats the age of a site's last backup. A wrong clock must not make an old backup look new. */
+export function formatBackupAge(atMs: number | null | undefined, nowMs: number): string {
+  if (atMs === undefined) return "unknown";
+  if (atMs === null) return "none";
+  return atMs > nowMs + CLOCK_TOLERANCE_MS ? "future-dated" : formatShortDuration(Math.max(0, nowMs - atMs) / 1000);
 }

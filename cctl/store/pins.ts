@@ -79,7 +79,7 @@ export function withNodePinned(known: readonly PinnedNode[], node: PinnedNode): 
 export const sortNamedNodesFirst = (pins: readonly PinnedNode[]): readonly PinnedNode[] =>
   pins.toSorted((a, b) => Number(a.name === undefined) - Number(b.name === undefined));
 
-function sortNaturally<T>(all: readonly T[], keyOf: (each: T) => string): readonly T[] {
+export function sortNaturally<T>(all: readonly T[], keyOf: (each: T) => string): readonly T[] {
   if (all.length < 2) return all;
   const collator = new Intl.Collator("en", { numeric: true });
   return all.toSorted((a, b) => collator.compare(keyOf(a), keyOf(b)));

@@ -26,6 +26,8 @@ export const cctlStoreFileNames = {
   backupKey: "backups.key",
   config: "config.yaml",
   claims: "claims.json",
+  seenClusters: "seen-clusters.json",
+  nodeCertificates: "nodes.crt",
   ledger: "certificates.json",
 } as const;
 

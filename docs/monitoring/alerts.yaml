@@ -1,4 +1,5 @@
 # Prometheus alert rules for Corium nodes. The names of the scrape jobs must start with "corium".
+# `cctl pki export` sets the labels node and cluster. Commands use the address, because sites may share node names.
 groups:
   - name: corium
     rules:
@@ -7,87 +8,87 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: The node does not respond to Prometheus
-          description: Run `cctl status`. If the node responds there, check whether the client certificate of Prometheus has expired.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: The node does not respond to Prometheus"
+          description: Run `cctl status {{ $labels.instance }}`. If the node responds there, run `cctl pki export` again, and check whether the client certificate of Prometheus has expired.
 
       - alert: CoriumCheckFailing
         expr: corium_check_ok == 0
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: The health check {{ $labels.check }} is failing
-          description: Run `cctl status` for the cause and the fix.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: The health check {{ $labels.check }} is failing"
+          description: Run `cctl status {{ $labels.instance }}` for the cause and the fix.
 
       - alert: CoriumKubernetesDown
         expr: corium_kubernetes_active == 0
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: k0s is not running
-          description: Run `cctl status` for the cause and the fix.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: k0s is not running"
+          description: Run `cctl status {{ $labels.instance }}` for the cause and the fix.
 
       - alert: CoriumNodeNotReady
         expr: corium_kubernetes_node_ready == 0
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: The Node is not Ready
-          description: Run `cctl status` for the cause and the fix.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: The Node is not Ready"
+          description: Run `cctl status {{ $labels.instance }}` for the cause and the fix.
 
       - alert: CoriumCertificateExpiring
         expr: min without (certificate) (corium_certificate_not_after_timestamp_seconds{certificate!="api"}) - time() < 30 * 86400
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: A certificate has less than 30 days left
-          description: Run `cctl status` to see which one, and how to renew it.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: A certificate has less than 30 days left"
+          description: Run `cctl status {{ $labels.instance }}` to see which one, and how to renew it.
 
       - alert: CoriumCertificateExpired
         expr: min without (certificate) (corium_certificate_not_after_timestamp_seconds{certificate!="api"}) - time() <= 0
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: A certificate has expired
-          description: Run `cctl status` to see which one, and how to renew it.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: A certificate has expired"
+          description: Run `cctl status {{ $labels.instance }}` to see which one, and how to renew it.
 
       - alert: CoriumCAExpiring
         expr: corium_certificate_not_after_timestamp_seconds{certificate=~"operator CA|.*[ -]ca"} - time() < 365 * 86400
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: The certificate of {{ $labels.certificate }} has less than a year left
-          description: Nothing renews a CA. Run `cctl status` to see how to replace it.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: The certificate of {{ $labels.certificate }} has less than a year left"
+          description: Nothing renews a CA. Run `cctl status {{ $labels.instance }}` to see how to replace it.
 
       - alert: CoriumFilesystemLow
         expr: corium_mount_low == 1 unless corium_mount_full == 1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The filesystem {{ $labels.mount }} is low on space or inodes
-          description: Run `cctl disk usage NODE`.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: The filesystem {{ $labels.mount }} is low on space or inodes"
+          description: Run `cctl disk usage {{ $labels.instance }}`.
 
       - alert: CoriumFilesystemFull
         expr: corium_mount_full == 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The filesystem {{ $labels.mount }} is out of space or inodes
-          description: Run `cctl disk usage NODE`.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: The filesystem {{ $labels.mount }} is out of space or inodes"
+          description: Run `cctl disk usage {{ $labels.instance }}`.
 
       - alert: CoriumNodePressure
         expr: corium_node_pressure == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The kubelet reports {{ $labels.condition }}
-          description: The kubelet may evict pods. Run `cctl status` for the cause and the fix.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: The kubelet reports {{ $labels.condition }}"
+          description: The kubelet may evict pods. Run `cctl status {{ $labels.instance }}` for the cause and the fix.
 
       - alert: CoriumDatastoreNearQuota
         expr: corium_datastore_size_bytes / corium_datastore_quota_bytes >= 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: etcd has reached 80% of its quota
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: etcd has reached 80% of its quota"
           description: Run `cctl cluster defrag -f FILE`.
 
       - alert: CoriumDatastoreAlarm
@@ -95,7 +96,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: etcd refuses writes because of its {{ $labels.alarm }} alarm
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: etcd refuses writes because of its {{ $labels.alarm }} alarm"
           description: For NOSPACE, run `cctl cluster defrag -f FILE`. For CORRUPT, restore a backup.
 
       - alert: CoriumEtcdMemberDown
@@ -103,7 +104,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The etcd member {{ $labels.member }} is down
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: The etcd member {{ $labels.member }} is down"
           description: Start that controller, or replace it with `cctl cluster apply -f FILE --replace NAME`.
 
       - alert: CoriumEtcdQuorumLost
@@ -111,24 +112,24 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: etcd has lost quorum
-          description: Start the other controllers. If they are lost, run `cctl cluster recover NODE`.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: etcd has lost quorum"
+          description: Start the other controllers. If they are lost, run `cctl cluster recover {{ $labels.instance }}`.
 
       - alert: CoriumBackupFailing
         expr: corium_backup_ok == 0
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: The scheduled backup has failed or is overdue
-          description: Run `cctl status` for the cause and the fix.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: The scheduled backup has failed or is overdue"
+          description: Run `cctl status {{ $labels.instance }}` for the cause and the fix.
 
       - alert: CoriumVolumeBackupFailing
         expr: corium_volume_backup_ok == 0
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: The backup of the volumes has failed, is overdue or is damaged
-          description: Run `cctl volume list NODE` for the cause and the fix.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: The backup of the volumes has failed, is overdue or is damaged"
+          description: Run `cctl volume list {{ $labels.instance }}` for the cause and the fix.
 
       # A new volume has no copy until the next run. Raise both times if you back up less often than daily.
       - alert: CoriumVolumeNotBackedUp
@@ -136,5 +137,5 @@ groups:
         for: 26h
         labels: { severity: warning }
         annotations:
-          summary: Volume {{ $labels.volume }} has no recent backup
-          description: Run `cctl volume list NODE` for the cause and the fix.
+          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: Volume {{ $labels.volume }} has no recent backup"
+          description: Run `cctl volume list {{ $labels.instance }}` for the cause and the fix.

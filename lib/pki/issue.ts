@@ -1,7 +1,7 @@
 import type { OperatorRole } from "../core/operator-role.ts";
 import { OPERATOR_ROLE_PREFIX } from "../core/operator-role.ts";
 import type { RandomSource } from "../core/ports.ts";
-import type { CertificateAndKey } from "./model.ts";
+import { COMMON_NODE_SERVER_NAME, type CertificateAndKey } from "./model.ts";
 import { x509 } from "./x509.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
@@ -85,7 +85,8 @@ export interface ServerCertificateOptions {
  */
 export function createNodeCertificate(input: ServerCertificateOptions): Promise<CertificateAndKey> {
   const name = `${Buffer.from(input.random.bytes(8)).toString("hex")}.corium.internal`;
-  return createSelfSignedServerCertificate(input, { name, also: [input.hostname], notBeforeMs: Date.UTC(2000, 0, 1) });
+  const also = [...new Set([input.hostname, COMMON_NODE_SERVER_NAME])];
+  return createSelfSignedServerCertificate(input, { name, also, notBeforeMs: Date.UTC(2000, 0, 1) });
 }
 
 export async function createSelfSignedServerCertificate(

@@ -25,3 +25,9 @@ export interface ClientCertificateIdentity {
 
 /** Identifies a client certificate in a list of revocations. */
 export type CertificateId = Pick<ClientCertificateIdentity, "issuer" | "serial">;
+
+/**
+ * Every new node certificate has this name, so that one Prometheus job can verify them all. Most older certificates have
+ * it too, because it is the image's host name.
+ */
+export const COMMON_NODE_SERVER_NAME = "corium";

@@ -8,6 +8,7 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import { formatPrometheusMetrics } from "../../supervisor/server/metrics.ts";
 
 const RULES = join(import.meta.dir, "../../docs/monitoring/alerts.yaml");
+const TARGET_LABELS = 'cluster="shop",node="c1"';
 const directory = mkdtempSync(join(tmpdir(), "corium-alerts-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 
@@ -54,17 +55,17 @@ const healthy: NodeAnswer = {
 /** Expects exactly these alerts after the node has reported the same metrics for `minutes`. */
 function expectAlerts(metrics: string, alerts: readonly string[], minutes = 31): void {
   const series = [...metrics.matchAll(/^(\w.*) (\S+)$/gm)].map(([, name, value]) => ({
-    series: name,
+    series: name?.replace(/\{(.*)\}$|$/, `{${TARGET_LABELS},$1}`),
     values: `${value}+0x${minutes}`,
   }));
   const query = {
-    expr: 'group by (alertname) (ALERTS{alertstate="firing"})',
+    expr: 'group by (alertname, cluster, node) (ALERTS{alertstate="firing"})',
     eval_time: `${minutes}m`,
-    exp_samples: alerts.map((name) => ({ labels: `{alertname="Corium${name}"}`, value: 1 })),
+    exp_samples: alerts.map((name) => ({ labels: `{alertname="Corium${name}",${TARGET_LABELS}}`, value: 1 })),
   };
   const tests = [{ interval: "1m", input_series: series, promql_expr_test: [query] }];
   const path = join(directory, "test.json");
-  writeFileSync(path, JSON.stringify({ rule_files: [RULES], tests }));
+  writeFileSync(path, JSON.stringify({ rule_files: [RULES], evaluation_interval: minutes > 60 ? "1h" : "1m", tests }));
   const { exitCode, stderr } = Bun.spawnSync(["promtool", "test", "rules", path]);
   expect([exitCode, stderr.toString()]).toEqual([0, ""]);
 }
@@ -118,4 +119,9 @@ test("every rule has a case", () => {
   expect(new Set(names)).toEqual(
     new Set(["NodeDown", "VolumeNotBackedUp", ...CASES.flatMap(([, , alerts]) => alerts)]),
   );
+});
+
+test("every alert's summary names the cluster and the node", () => {
+  for (const rule of readFileSync(RULES, "utf8").split("- alert:").slice(1))
+    expect(rule).toMatch(/summary: .*\$labels\.cluster.*\$labels\.node/);
 });

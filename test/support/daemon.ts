@@ -4,6 +4,7 @@ import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { openState, type NodeStateStore } from "../../state/open.ts";
 import { recordBaseline } from "./in-service.ts";
@@ -90,6 +91,12 @@ export function createDaemonHarness(): DaemonHarness {
       return status;
     },
   };
+}
+
+/** Gives the daemon that starts on this directory an existing certificate. */
+export function writeServerCertificate(stateDir: string, { privateKey, certificate }: CertificateAndKey): void {
+  mkdirSync(join(stateDir, "api"), { recursive: true });
+  writeFileSync(join(stateDir, "api/server.pem"), privateKey + certificate, { mode: 0o600 });
 }
 
 /** Fills a state directory as a bootstrap with this document would. */
