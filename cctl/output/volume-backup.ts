@@ -2,7 +2,7 @@
 import type { BackedUpVolume, VolumeBackupAnswer, VolumeBackupStatus } from "../../api/volume-backup.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { formatTimestamp } from "./lists.ts";
-import { escapeControlChars, formatAlignedTable, formatShortDuration } from "./printable.ts";
+import { escapeControlChars, formatAlignedTable, formatEscapedLines, formatShortDuration } from "./printable.ts";
 import { formatNameList } from "../../lib/core/name-list.ts";
 
 const MAX_NAMES_IN_STATUS = 5;
@@ -19,19 +19,31 @@ function formatCells(
   return [name, `${age} ago`, formatSize(good.sizeBytes), good.consistency, lastRun];
 }
 
-export function formatVolumeTable({ volumes, missing = [] }: VolumeBackupStatus, nowMs: number): string {
-  if (volumes.length + missing.length === 0) return "no volumes\n";
-  const rows = volumes.map((volume) => formatCells(volume, nowMs));
-  rows.push(...missing.map(({ name }) => [name, "-", "-", "-", "directory missing"]));
-  const warningLines = volumes.flatMap(({ name, warnings = [] }) =>
-    warnings.map((warning) => `${escapeControlChars(`warning: ${name}: ${warning}`)}\n`),
-  );
-  return (
-    formatAlignedTable(["VOLUME", "LAST GOOD COPY", "SIZE", "CONSISTENCY", "LAST RUN"], rows) + warningLines.join("")
-  );
+export const VOLUME_TABLE_HEADERS = ["VOLUME", "LAST GOOD COPY", "SIZE", "CONSISTENCY", "LAST RUN"] as const;
+
+export const listVolumeRows = (
+  { volumes, missing = [] }: VolumeBackupStatus,
+  nowMs: number,
+): readonly (readonly string[])[] => [
+  ...volumes.map((volume) => formatCells(volume, nowMs)),
+  ...missing.map(({ name }) => [name, "-", "-", "-", "directory missing"]),
+];
+
+export const listVolumeWarnings = ({ volumes }: VolumeBackupStatus): readonly string[] =>
+  volumes.flatMap(({ name, warnings = [] }) => warnings.map((warning) => `warning: ${name}: ${warning}`));
+
+export function formatVolumeTable(status: VolumeBackupStatus, nowMs: number): string {
+  const rows = listVolumeRows(status, nowMs);
+  if (rows.length === 0) return "no volumes\n";
+  return formatAlignedTable(VOLUME_TABLE_HEADERS, rows) + formatEscapedLines(listVolumeWarnings(status));
 }
 
 export function formatVolumeList(status: VolumeBackupAnswer, nowMs: number): string {
+  const table = status.volumes.length === 0 && status.problem !== undefined ? "" : formatVolumeTable(status, nowMs);
+  return table + formatEscapedLines(listVolumeNotes(status));
+}
+
+export function listVolumeNotes(status: VolumeBackupAnswer): readonly string[] {
   const { volumes, schedule, repository, lastCheck, problem, isRunning, unfinishedSince } = status;
   const failures = volumes.flatMap((each) => (each.problem === undefined ? [] : [`${each.name}: ${each.problem}`]));
   const notes = [
@@ -52,8 +64,7 @@ export function formatVolumeList(status: VolumeBackupAnswer, nowMs: number): str
         stagingProblem && `${name}: its pods waited for the upload, because it could not be staged: ${stagingProblem}`,
     ),
   ];
-  const table = volumes.length === 0 && problem !== undefined ? "" : formatVolumeTable(status, nowMs);
-  return table + notes.map((note) => (note ? `${escapeControlChars(note)}\n` : "")).join("");
+  return notes.flatMap((note) => note || []);
 }
 
 /** Formats the row of `cctl status`, or returns false if there are no volumes. Problems appear among the health checks. */

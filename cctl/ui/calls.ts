@@ -83,7 +83,7 @@ export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): U
   } = {
     overview: withValidatedBody({ isUrgent: z.boolean() }, async ({ isUrgent }) => {
       const seen = await fleet.readStatuses(isUrgent);
-      return seen.ok ? ok(buildUiOverview(seen.value, await readRole(), fleet.warning())) : seen;
+      return seen.ok ? ok(buildUiOverview(seen.value, await readRole(), context.clock.nowMs(), fleet.warning())) : seen;
     }),
     view: withValidatedBody({ node, view: z.enum(NODE_VIEW_NAMES) }, (request, abortSignal) =>
       visit(request.node, abortSignal, (found) => fetchNodeTabSections(found, request.view)),

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
-import { writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { formatAwaitingConfirmation } from "../../apply/confirmation.ts";
 import type { StoryNode } from "../../test/stories/story-node.ts";
@@ -113,4 +113,19 @@ test("offers no changes to a role below admin, and sends none to the node", asyn
   await expect(bob.call("document", { node: node.address, which: "running" })).rejects.toThrow("403");
   expect(node.state.audit.last()).toHaveLength(audited);
   expect(await session.call("keep", { ...request, typed: "n1" })).toBe("confirmed: nothing restarted");
+});
+
+test("a plan warns if a cluster file manages this node, or if that cannot be checked", async () => {
+  mkdirSync(join(site.home, ".corium/clusters"));
+  const warningWith = async (machines: unknown): Promise<string | undefined> => {
+    writeFileSync(join(site.home, ".corium/clusters/shop.json"), JSON.stringify({ machines }));
+    return (await plan(changed)).clusterFileWarning;
+  };
+  expect(await warningWith({ n1: { fingerprint: "SHA256:namesake" } })).toBeUndefined();
+  expect(await warningWith({ n1: { fingerprint: node.fingerprint } })).toStartWith("A cluster file manages this node");
+  const dir = join(site.home, "bob");
+  await site.cctl("pki", "issue", "--to", dir, "--name", "bob", "--role", "admin");
+  expect(await warningWith(7)).toMatch(/^Failed to check.*shop\.json/);
+  session = await openUiSession(await site.ui(["--no-open", "--dir", dir]));
+  expect((await plan(changed)).clusterFileWarning).toStartWith("A cluster file manages this node");
 });

@@ -4,7 +4,7 @@
  */
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
@@ -25,6 +25,10 @@ import { attachSourceLines } from "./views/findings.ts";
 import { ansiToStyledLines } from "./views/lines.ts";
 import { sendFirstDocument } from "../actions/first-document.ts";
 import type { ChangeOutcome } from "../shell/change.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { findManagedNodes } from "../store/managed-nodes.ts";
+import type { PinnedNode } from "../store/pins.ts";
+import { readSeenClusters } from "../store/seen-clusters.ts";
 
 type ChangeHandlers = {
   readonly [Name in "plan" | "apply" | "keep" | "undo"]: (
@@ -76,7 +80,8 @@ export function createUiChangeHandlers(): ChangeHandlers {
         return ok({ ...plan, blockedReason: `Changing ${guarded.join(", ")} could lock you out: ${CHOOSE_TIME}.` });
       const id = context.random.uuid();
       shown.set(seen.address, { id, body, answer });
-      return ok({ ...plan, id });
+      const clusterFileWarning = await findClusterFileWarning(context, client.pin);
+      return ok({ ...plan, id, ...(clusterFileWarning && { clusterFileWarning }) });
     },
     async apply(visit, { plan: id, typed }) {
       const plan = shown.get(visit.seen.address);
@@ -101,6 +106,17 @@ export function createUiChangeHandlers(): ChangeHandlers {
     },
     undo: async ({ client }, { operation: id }) => toMessage(await rollBackPendingChange({ client, id })),
   };
+}
+
+async function findClusterFileWarning(context: CctlContext, pin: PinnedNode): Promise<string | undefined> {
+  const managed = await findManagedNodes(context, [pin]);
+  if (!managed.ok)
+    return `Failed to check whether a cluster file manages this node: ${formatErrorOnOneLine(managed.error)}`;
+  // A store from `cctl pki issue --to` has no records, but knows which nodes they had.
+  const seen = (await readSeenClusters(context.store))[pin.fingerprint];
+  return managed.value.length === 0 && seen?.recordName === undefined
+    ? undefined
+    : "A cluster file manages this node. Make the change in that file too, or the next `cctl cluster apply` undoes or refuses it.";
 }
 
 const CHOOSE_TIME = 'select a time under "Confirm within" and plan again';

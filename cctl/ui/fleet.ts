@@ -12,6 +12,8 @@ import { MAX_CONCURRENT_NODES } from "../nodes/many-nodes.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { NO_KNOWN_NODES_ERROR, type PinnedNode, listCurrentPinnedNodes, selectorForNode } from "../store/pins.ts";
 import { withNodeListReadOnce } from "../store/store.ts";
+import { identifyAndRememberSites } from "../sites/identify.ts";
+import type { Site } from "../sites/model.ts";
 import { pollNode } from "./poll-node.ts";
 import { createSilentCctlContext } from "./silent-context.ts";
 import type { NodePollResult, CachedNodeStatus } from "./views/snapshot.ts";
@@ -40,6 +42,8 @@ type Member = PinnedNode & Pick<CachedNodeStatus, "selector">;
 
 interface CacheEntry {
   lastPoll?: NodePollResult;
+  /** The node that `lastPoll` describes. Another may have been enrolled at its address since. */
+  polledFingerprint?: string;
   pollCount: number;
   isAsked: boolean;
   isRefreshRequested: boolean;
@@ -78,12 +82,21 @@ export async function createNodeStatusCache(
     lastPoll === undefined
       ? Infinity
       : Math.max(clock.monotonicMs() - lastPoll.monotonicMs, clock.nowMs() - lastPoll.atMs);
+  const readSites = createSiteReader(context, entryOf);
+  const toCachedNodes = async (all: readonly Member[]): Promise<readonly CachedNodeStatus[]> => {
+    const sites = await readSites(all);
+    return all.map((member) => ({ ...toCachedNode(member), site: sites.get(member.address) }));
+  };
   const toCachedNode = ({ address, name = address, selector }: Member): CachedNodeStatus => {
     const { lastPoll, pollCount } = entryOf(address);
     const ageMs = ageOf(lastPoll);
     return { address, name, selector, pollCount, lastPoll, ageMs, isStale: ageMs > STALE_MS };
   };
-  const pollIfDue = async (pollContext: CctlContext, address: string, isUrgent: boolean): Promise<void> => {
+  const pollIfDue = async (
+    pollContext: CctlContext,
+    { address, fingerprint }: Member,
+    isUrgent: boolean,
+  ): Promise<void> => {
     const entry = entryOf(address);
     const isBusy =
       entry.lastPoll?.watched !== undefined && !isOperationFinished(entry.lastPoll.watched.operation.phase);
@@ -92,6 +105,7 @@ export async function createNodeStatusCache(
     entry.isAsked = true;
     entry.isRefreshRequested = false;
     entry.lastPoll = await limit(() => pollNode(pollContext, address, entry.lastPoll, (text) => (warning = text)));
+    entry.polledFingerprint = fingerprint;
     entry.pollCount += 1;
     entry.isAsked = false;
   };
@@ -102,17 +116,36 @@ export async function createNodeStatusCache(
     async readStatuses(isUrgent) {
       const all = await members();
       if (!all.ok) return all;
+      const cached = await toCachedNodes(all.value);
       const pollContext = { ...context, store: withNodeListReadOnce(store) };
-      for (const { address } of all.value) void pollIfDue(pollContext, address, isUrgent);
-      return ok(all.value.map(toCachedNode));
+      for (const member of all.value) void pollIfDue(pollContext, member, isUrgent);
+      return ok(cached);
     },
     async known() {
       const all = await members();
-      return all.ok ? ok(all.value.map(toCachedNode)) : all;
+      return all.ok ? ok(await toCachedNodes(all.value)) : all;
     },
     markActive: (address) => void (entryOf(address).isRefreshRequested = true),
     warning: () => warning,
   });
+}
+
+/** Returns a function that identifies the sites. It reads the store again only after a poll has finished. */
+function createSiteReader(
+  context: CctlContext,
+  entryOf: (address: string) => CacheEntry,
+): (all: readonly Member[]) => Promise<ReadonlyMap<string, Site>> {
+  let last: { readonly polls: string; readonly sites: Promise<ReadonlyMap<string, Site>> } | undefined;
+  return (all) => {
+    const polls = all.map(({ address }) => `${address} ${entryOf(address).pollCount}`).join();
+    if (last?.polls === polls) return last.sites;
+    const statuses = all.flatMap(({ address }) => {
+      const { lastPoll, polledFingerprint = "" } = entryOf(address);
+      return lastPoll?.status.ok === true ? [[polledFingerprint, lastPoll.status.value] as const] : [];
+    });
+    last = { polls, sites: identifyAndRememberSites(createSilentCctlContext(context), new Map(statuses)) };
+    return last.sites;
+  };
 }
 
 async function fingerprintsOf(context: CctlContext, names: readonly string[]): Promise<Result<Set<string>, AppError>> {

@@ -39,6 +39,8 @@ export interface OverviewNodeRow {
   /** The address by which the page identifies the node in its calls. */
   readonly address: string;
   readonly name: string;
+  /** The name, preceded by the cluster's if another node has the same name. */
+  readonly label: string;
   readonly state: StatusBadge;
   /** Counts the completed polls of the node, whether they succeeded or failed. */
   readonly pollCount: number;
@@ -47,7 +49,7 @@ export interface OverviewNodeRow {
   readonly running?: UiRunningOperation;
   /** Absent until the node has responded. */
   readonly facts?: {
-    readonly is: string;
+    readonly role: string;
     readonly config: StatusBadge;
     readonly release: string;
     readonly update?: string;
@@ -58,8 +60,22 @@ export interface OverviewNodeRow {
   };
 }
 
+export interface OverviewSite {
+  readonly key: string;
+  /** The cluster's name, or the node's if its cluster is unknown. */
+  readonly name: string;
+  /** The state of the worst node. */
+  readonly state: StatusBadge;
+  readonly releases: string;
+  readonly backupAge: StyledLine;
+  /** The addresses of the site's nodes, worst first. */
+  readonly addresses: readonly string[];
+}
+
 export interface UiOverview {
   readonly verdict: StatusBadge;
+  /** Sorted with the worst first. */
+  readonly sites: readonly OverviewSite[];
   readonly nodes: readonly OverviewNodeRow[];
   /** Faults that belong to no single node, such as those of a cluster or the client certificate. */
   readonly faults: readonly FaultWithHint[];
@@ -67,7 +83,15 @@ export interface UiOverview {
   readonly version: string;
 }
 
-export const NODE_VIEW_NAMES = ["status", "storage", "disks", "network", "configuration", "operations"] as const;
+export const NODE_VIEW_NAMES = [
+  "status",
+  "storage",
+  "disks",
+  "volumes",
+  "network",
+  "configuration",
+  "operations",
+] as const;
 export type NodeViewName = (typeof NODE_VIEW_NAMES)[number];
 export type NodeTabName = Exclude<NodeViewName, "disks"> | "logs" | "events" | "apply";
 
@@ -93,6 +117,8 @@ export interface UiApplyPlan {
   readonly listing: readonly StyledLine[];
   /** The reason why the plan cannot be applied as it is. */
   readonly blockedReason?: string;
+  /** Present if a cluster file manages the node, or if that could not be checked. */
+  readonly clusterFileWarning?: string;
   /** The plan's ID. Absent if there is nothing to apply. */
   readonly id?: string;
 }

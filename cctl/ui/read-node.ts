@@ -27,6 +27,8 @@ import {
   buildStatusTabSections,
   buildStorageTabSections,
 } from "./views/sections.ts";
+import { buildVolumeTabSections } from "./views/volumes.ts";
+import { explainMissingRoute } from "../actions/volume-backup.ts";
 
 /** The context of a web UI request that targets one node: the node's client and its cached status. */
 export interface UiNodeRequestContext {
@@ -51,7 +53,7 @@ async function fetchAndMap<Path extends ApiPath<"GET">, T>(
  * its disks, not at all while it has no status.
  */
 export async function fetchNodeTabSections(
-  { client, seen, all }: UiNodeRequestContext,
+  { context, client, seen, all }: UiNodeRequestContext,
   view: NodeViewName,
 ): Promise<Result<readonly PageSection[], AppError>> {
   if (view === "disks")
@@ -72,6 +74,11 @@ export async function fetchNodeTabSections(
       return fetchAndMap(client, "/v1/config/status", (response: ConfigStatusAnswer) =>
         buildConfigurationTabSections(response),
       );
+    case "volumes": {
+      const response = await client.get("/v1/volume-backup");
+      if (!response.ok) return explainMissingRoute(client, response.error);
+      return ok(buildVolumeTabSections(response.value.json, seen.selector, context.clock.nowMs()));
+    }
     case "operations":
       return fetchAndMap(client, "/v1/operations", ({ operations }: OperationsAnswer) =>
         buildOperationTabSections(operations),

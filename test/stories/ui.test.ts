@@ -4,11 +4,13 @@
  * previous one. `CORIUM_PICTURES=write bun test ./test/stories/ui.test.ts` regenerates the screenshots in docs/guides/web-ui.md.
  */
 import { afterAll, afterEach, beforeAll, expect, setDefaultTimeout } from "bun:test";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type Browser, type Locator, type Page, chromium } from "playwright-core";
 import { testNeeding } from "../runner/needs.ts";
 import { type UiTestSite, type RunningUi, createUiTestSite } from "../support/ui.ts";
+import { startScriptedSites } from "../support/scripted-sites.ts";
 import { until } from "../../sandbox/until.ts";
 import { controllerDocument, startUiTestNodes } from "./ui-site.ts";
 
@@ -16,7 +18,7 @@ import { controllerDocument, startUiTestNodes } from "./ui-site.ts";
 setDefaultTimeout(120_000);
 
 const DESKTOP = { width: 1280, height: 560 };
-const PHONE = { width: 375, height: 700 };
+const PHONE = { width: 375, height: 600 };
 const MARKUP = '<img src="/x" onerror="document.title=1"><b>bold</b>';
 const ADDON =
   "addons:\n  - name: metallb\n    chart: oci://r.example.com/metallb\n    version: 0.14.9\n    namespace: lb\n";
@@ -70,11 +72,16 @@ async function press(target: Locator, key = "Tab"): Promise<void> {
 }
 
 /** Takes a screenshot, and checks that the page does not overflow horizontally. */
-async function screenshot(name: string, viewport = DESKTOP, colorScheme: "light" | "dark" = "light"): Promise<void> {
+async function screenshot(
+  name: string,
+  viewport = DESKTOP,
+  colorScheme: "light" | "dark" = "light",
+  fullPage = true,
+): Promise<void> {
   await page.setViewportSize(viewport);
   await page.emulateMedia({ colorScheme });
   expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(viewport.width);
-  const shot = await page.screenshot({ fullPage: true });
+  const shot = await page.screenshot({ fullPage });
   if (process.env["CORIUM_PICTURES"] === "write") {
     const small = await new Bun.Image(shot).png({ palette: true, compressionLevel: 9 }).bytes();
     await Bun.write(join(import.meta.dir, `../../docs/ui/${name}.png`), small);
@@ -90,11 +97,12 @@ test("the link file logs in, and the overview shows a row per node, a hint per f
   expect(await rowOf("shop-1")).toContain(nodes.healthy.services.version);
   expect(await rowOf("shop-2")).toMatch(/degraded.*drifted/s);
   expect(await rowOf("shop-3")).toMatch(/unreachable.*refused the connection/s);
-  expect(await page.getByRole("listitem").first().innerText()).toMatch(
+  expect(await page.getByLabel("Faults of shop", { exact: true }).innerText()).toMatch(
     /array data.*cctl disk replace shop-2 data --old S6PNNJ0X/s,
   );
-  await screenshot("overview");
-  await screenshot("phone", PHONE, "dark");
+  await page.setViewportSize(PHONE);
+  expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(PHONE.width);
+  await page.setViewportSize(DESKTOP);
 });
 
 test("a node's tabs show disk serials, the overlay, the virtual IP and the configuration diff", async () => {
@@ -112,6 +120,9 @@ test("a node's tabs show disk serials, the overlay, the virtual IP and the confi
 });
 
 test("an apply works by keyboard alone, from a finding through the plan and countdown to confirmation", async () => {
+  const record = { machines: { "shop-1": { fingerprint: nodes.healthy.fingerprint } } };
+  mkdirSync(join(site.home, ".corium/clusters"));
+  writeFileSync(join(site.home, ".corium/clusters/shop.json"), JSON.stringify(record));
   const { keyboard } = page;
   const editor = page.getByLabel("Document");
   await press(link("shop-1"));
@@ -132,6 +143,7 @@ test("an apply works by keyboard alone, from a finding through the plan and coun
   await press(button("Plan"));
   await tabTo(page.getByLabel("Type shop-1 to apply the change"));
   await waitForText("restarts k0scontroller");
+  await waitForText("A cluster file manages this node");
   await keyboard.type("shop-");
   expect(await button("Apply").isDisabled()).toBe(true);
   await keyboard.type("1");
@@ -193,6 +205,48 @@ test("a hidden tab sends no requests and stops its feed", async () => {
   await Bun.sleep(2_500);
   expect(requests).toEqual([]);
   await Promise.all([nextRefresh(), page.waitForRequest("**/feed"), hide(false)]);
+});
+
+test("three faulty sites of fifty are visible without scrolling, on a desktop and on a phone", async () => {
+  const names = Array.from({ length: 50 }, (_, at) => `shop-${String(at + 1).padStart(2, "0")}`);
+  using shops = await startScriptedSites(names);
+  const dir = join(site.home, "shops");
+  await site.cctl("pki", "init", "--dir", dir);
+  writeFileSync(join(dir, "config.yaml"), shops.nodeList);
+  await site.cctl("nodes", "--dir", dir);
+  const { health, storage, config } = await nodes.degraded.services.status.node();
+  shops.change(22, "pos-2", { health, storage, config });
+  const problem = "the last run failed at 2026-01-31T03:00:00Z: no space left on device";
+  shops.change(36, "pos-1", {
+    health: { ...health, checks: [{ name: "backup", ok: false, message: problem }] },
+    backup: { schedule: "daily", problem },
+  });
+  shops.powerOff(47);
+  await page.goto(pathToFileURL((await site.ui(["--no-open", "--dir", dir])).file).href);
+  await waitForText(/^Warning: 3 nodes are not reporting a status, .* need attention\.$/);
+  const faults = page.getByLabel(/^Faults of /);
+  for (const viewport of [DESKTOP, PHONE]) {
+    await page.setViewportSize(viewport);
+    expect(await faults.allInnerTexts()).toEqual([
+      expect.stringMatching(/^shop-48.*unreachable.*refused the connection.*2 more faults/s),
+      expect.stringMatching(/^shop-23.*pos-2: array data/s),
+      expect.stringMatching(/^shop-37.*pos-1: backup.*no space left/s),
+    ]);
+    const { y = NaN, height = NaN } = (await faults.last().boundingBox()) ?? {};
+    expect(y + height).toBeLessThanOrEqual(viewport.height);
+  }
+  await screenshot("overview", { ...DESKTOP, height: 720 }, "light", false);
+  await screenshot("phone", { ...PHONE, height: 812 }, "dark", false);
+  const lines = page.getByLabel("Clusters").locator("summary");
+  expect(await lines.count()).toBe(50);
+  expect(await lines.nth(2).innerText()).toMatch(/^shop-37.*last backup none$/s);
+  await press(lines.nth(3));
+  await nextRefresh();
+  await link("pos-1").click();
+  await page.getByRole("heading", { name: "shop-01/pos-1" }).waitFor();
+  await link("Volumes").click();
+  expect(await rowOf("till/db")).toMatch(/3h\d+m ago.*paused.*copied/s);
+  expect(await rowOf("till/new")).toContain("none");
 });
 
 test("a readonly certificate gets no Apply tab, and the page shows no verdict after cctl exits", async () => {

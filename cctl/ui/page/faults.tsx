@@ -1,23 +1,42 @@
 /** Lists each fault with a hint on how to fix it. */
-import type { FaultWithHint, OverviewNodeRow } from "../model.ts";
+import type { FaultWithHint, OverviewNodeRow, OverviewSite } from "../model.ts";
 import { nodeTabHref } from "./route.ts";
-import { StyledText } from "./text.tsx";
+import { StatusIndicator, StyledText } from "./text.tsx";
 
-export function FaultList({
-  nodes,
-  others = [],
-}: {
-  nodes: readonly OverviewNodeRow[];
-  others?: readonly FaultWithHint[];
-}) {
-  const all = [
-    ...others.map((fault) => ({ fault, node: undefined })),
-    ...nodes.flatMap((node) => node.faults.map((fault) => ({ fault, node }))),
-  ];
-  if (all.length === 0) return null;
+interface ListedFault {
+  readonly fault: FaultWithHint;
+  readonly node?: OverviewNodeRow;
+}
+
+export const listFaults = (nodes: readonly OverviewNodeRow[]): readonly ListedFault[] =>
+  nodes.flatMap((node) => node.faults.map((fault) => ({ fault, node })));
+
+/** Shows a site's first fault and folds the others, so that one site cannot push the next off the screen. */
+export function SiteFaults({ site, nodes }: { site: OverviewSite; nodes: readonly OverviewNodeRow[] }) {
+  const [first, ...more] = listFaults(nodes);
+  if (first === undefined) return null;
+  return (
+    <section class={`site-faults is-${site.state.tone}`} aria-label={`Faults of ${site.name}`}>
+      <div class="title">
+        <h2>{site.name}</h2>
+        <StatusIndicator standing={site.state} />
+      </div>
+      <FaultList faults={[first]} />
+      {more.length > 0 && (
+        <details>
+          <summary>{more.length === 1 ? "1 more fault" : `${more.length} more faults`}</summary>
+          <FaultList faults={more} />
+        </details>
+      )}
+    </section>
+  );
+}
+
+export function FaultList({ faults }: { faults: readonly ListedFault[] }) {
+  if (faults.length === 0) return null;
   return (
     <ul class="faults" aria-label="Faults">
-      {all.map(({ fault, node }) => (
+      {faults.map(({ fault, node }) => (
         <li key={`${node?.address} ${fault.subject}`}>
           <p class="strong">
             {node === undefined ? (

@@ -1,13 +1,12 @@
 import { render } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { UiOverview } from "../model.ts";
-import { FaultList } from "./faults.tsx";
 import { sleepMs, useLocationHash, useEffectWhileVisible } from "./hooks.ts";
 import { NodePage } from "./node.tsx";
-import { NodeTable } from "./nodes.tsx";
 import { parseUiNodeTabHash } from "./route.ts";
 import { RunningOperations } from "./running.tsx";
 import { callUiServer, redeemLoginToken } from "./server.ts";
+import { SiteOverview } from "./sites.tsx";
 import { StatusIndicator, ErrorNotice } from "./text.tsx";
 
 /** How often the page polls cctl. cctl responds from its cache and decides for itself how often to poll the nodes. */
@@ -32,7 +31,7 @@ function App() {
     },
     [refreshes],
   );
-  const title = [route?.node.name, "Corium"].filter(Boolean).join(" · ");
+  const title = [route?.node.label, "Corium"].filter(Boolean).join(" · ");
   useEffect(() => void (document.title = title), [title]);
   const refresh = (): void => {
     isUrgent.current = true;
@@ -61,10 +60,7 @@ function App() {
           </h1>
           <RunningOperations nodes={overview.nodes} />
           {route === undefined ? (
-            <>
-              <NodeTable nodes={overview.nodes} />
-              <FaultList nodes={overview.nodes} others={overview.faults} />
-            </>
+            <SiteOverview overview={overview} />
           ) : (
             <NodePage key={route.node.address} {...route} refreshes={refreshes} />
           )}

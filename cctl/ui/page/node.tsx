@@ -1,7 +1,7 @@
 /** The page of one node, with its faults and tabs. */
 import type { OverviewNodeRow, NodeTabName } from "../model.ts";
 import { ApplyTab } from "./apply.tsx";
-import { FaultList } from "./faults.tsx";
+import { FaultList, listFaults } from "./faults.tsx";
 import { LogFeed } from "./feed.tsx";
 import { useAutoFocus } from "./hooks.ts";
 import { NODE_TAB_TITLES, nodeTabHref } from "./route.ts";
@@ -22,12 +22,12 @@ export function NodePage({ node, tab, refreshes }: Props) {
       <div class="title">
         <a href="#/">All nodes</a>
         <h2 tabIndex={-1} ref={useAutoFocus<HTMLHeadingElement>()}>
-          {node.name}
+          {node.label}
         </h2>
         <StatusIndicator standing={node.state} />
         <span class="quiet">{node.address}</span>
       </div>
-      <FaultList nodes={[node]} />
+      <FaultList faults={listFaults([node])} />
       <nav aria-label={node.name}>
         {tabs.map((each) => (
           <a key={each} href={nodeTabHref(node, each)} aria-current={each === tab && "page"}>

@@ -1,10 +1,10 @@
-/** The overview table, with one row per node. */
+/** The table of a site, with one row per node. */
 import type { OverviewNodeRow } from "../model.ts";
 import { nodeTabHref } from "./route.ts";
 import { StatusIndicator, StyledText } from "./text.tsx";
 
 const COLUMNS = [
-  ["is", "role"],
+  ["role", "role"],
   ["release", "release"],
   ["kubernetes", "k0s"],
   ["load", "load"],
@@ -12,10 +12,10 @@ const COLUMNS = [
   ["up", "uptime"],
 ] as const;
 
-export function NodeTable({ nodes }: { nodes: readonly OverviewNodeRow[] }) {
+export function NodeTable({ nodes, label }: { nodes: readonly OverviewNodeRow[]; label: string }) {
   const columns = COLUMNS.filter(([key]) => nodes.some(({ facts }) => facts?.[key]));
   return (
-    <table class="nodes" aria-label="Nodes">
+    <table class="nodes" aria-label={label}>
       <thead>
         <tr>
           {["node", "state", "configuration", ...columns.map(([, title]) => title)].map((title) => (

@@ -28,6 +28,11 @@ export function PlanPanel({ plan, within, editor }: Props) {
         </div>
       ))}
       {plan.listing.length > 0 && <PreformattedLines lines={plan.listing} />}
+      {plan.clusterFileWarning !== undefined && (
+        <p class="notice is-warn" role="alert">
+          {plan.clusterFileWarning}
+        </p>
+      )}
       {plan.id !== undefined && within !== "" && (
         <p>The node rolls the change back unless you confirm it within {within}.</p>
       )}

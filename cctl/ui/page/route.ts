@@ -4,6 +4,7 @@ import type { OverviewNodeRow, NodeTabName } from "../model.ts";
 export const NODE_TAB_TITLES: Readonly<Record<NodeTabName, string>> = {
   status: "Status",
   storage: "Storage",
+  volumes: "Volumes",
   network: "Network",
   configuration: "Configuration",
   operations: "Operations",

@@ -23,11 +23,11 @@ export function RunningOperations({ nodes }: { nodes: readonly OverviewNodeRow[]
   return (
     <div>
       {nodes.map((node) => {
-        const { running, name } = node;
+        const { running, label } = node;
         if (running === undefined || isOver(running.id)) return null;
         const tell = (message: ActionResult): void =>
           setOutcome({
-            message: message.ok ? ok(`${name}: ${message.value}`) : err(message.error),
+            message: message.ok ? ok(`${label}: ${message.value}`) : err(message.error),
             id: running.id,
             hash: location.hash,
           });
@@ -73,10 +73,10 @@ function OperationBanner({
     <section
       ref={section}
       class={`notice running ${running.leftMs === undefined ? "" : "is-warn"}`}
-      aria-label={`Operation on ${node.name}`}
+      aria-label={`Operation on ${node.label}`}
     >
       <p>
-        <a href={nodeTabHref(node, "operations")}>{node.name}</a>: {running.text}
+        <a href={nodeTabHref(node, "operations")}>{node.label}</a>: {running.text}
         {running.leftMs !== undefined && <b role="timer">{formatTimeLeft(running.leftMs)}</b>}
       </p>
       {running.canKeep ? (

@@ -23,6 +23,8 @@ const NEXT_STEP_BY_CHECK = new Map<string, NextStep>([
   ["array", ["storage", "check the array's members to see which disk is missing"]],
   ["disk", ["storage", "replace the disk before it fails"]],
   ["volume", ["storage", "restore the disk or array that holds this volume"]],
+  ["backup", ["status", "fix the cause, then run `cctl backup run NODE`"]],
+  ["volume-backup", ["volumes", "fix the cause, then run `cctl volume backup NODE`"]],
   ["mount", ["storage", "restore the underlying disk, array or volume, then run `cctl reboot NODE`"]],
   ["overlay", ["network", "check the systemd-networkd log for why the link is down"]],
   [

@@ -33,7 +33,7 @@ function watching(more: Partial<Operation>, confirmation?: ObservedOperation["co
   };
 }
 
-const rowOf = (lastPoll: Partial<NodePollResult>) => buildUiOverview([cachedNode(lastPoll)], "admin").nodes[0];
+const rowOf = (lastPoll: Partial<NodePollResult>) => buildUiOverview([cachedNode(lastPoll)], "admin", 0).nodes[0];
 const textOf = (line: StyledLine): string => line.map(({ text }) => text).join("");
 const faultsOf = (lastPoll: Partial<NodePollResult>) =>
   rowOf(lastPoll)?.faults.map(({ subject, what, hint }) => [subject, textOf(what), textOf(hint)]);
@@ -68,6 +68,7 @@ test("a malformed status from one node does not break the other rows", () => {
   const { nodes } = buildUiOverview(
     [cachedNode({ status: ok({ hostname: 7 } as never) }), cachedNode({}, "n2")],
     "admin",
+    0,
   );
   expect(nodes.map(({ state }) => state.word)).toEqual(["no status", "healthy"]);
   expect(nodes[0]?.faults[0]?.what).toEqual([{ text: "failed to parse the node's status" }]);
@@ -79,7 +80,7 @@ test("reports a problem when healthy controllers disagree on cluster settings", 
       { status: ok({ ...healthyNode, hostname: name, config: { ...healthyNode.config, clusterDigest: name } }) },
       name,
     );
-  const { verdict, faults } = buildUiOverview([nodeNamed("a"), nodeNamed("b")], "admin");
+  const { verdict, faults } = buildUiOverview([nodeNamed("a"), nodeNamed("b")], "admin", 0);
   expect(verdict.word).toBe("Warning: the controllers of a cluster have different settings.");
   expect(textOf(faults[0]?.hint ?? [])).toBe("cctl apply to all of them together fixes this");
 });
@@ -87,7 +88,7 @@ test("reports a problem when healthy controllers disagree on cluster settings", 
 test("shows a first boot as in progress, and tells the operator to apply a document to an unconfigured node", () => {
   const blank = { ...healthyNode, phase: "provisioning", config: { state: "unconfigured", reasons: [] } } as const;
   const status = ok({ ...blank, operation: { id: "op1", kind: "bootstrap" } });
-  const { verdict } = buildUiOverview([cachedNode({ status, ...watching({ phase: "running" }) })], "admin");
+  const { verdict } = buildUiOverview([cachedNode({ status, ...watching({ phase: "running" }) })], "admin", 0);
   expect(verdict.word).toBe("Warning: n1 is running an operation.");
   expect(faultsOf({ status: ok(blank) })?.[0]?.[2]).toContain("cctl apply n1");
 });
@@ -122,4 +123,21 @@ test("shows pending kernel arguments with the command that puts them into effect
   expect(faultsWith({ running: [], pending: ["a=1"] })).toEqual([
     ["kernel arguments pending", "a=1", expect.stringContaining("cctl upgrade n1 --kernel-args")],
   ]);
+});
+
+test("a site is healthy only if each of its nodes has a fresh status without faults", () => {
+  const site = { key: "a", name: "shop", isPresumed: false };
+  const stateWith = (other: CachedNodeStatus) =>
+    buildUiOverview(
+      [
+        { ...cachedNode({}, "n0"), site },
+        { ...other, site },
+      ],
+      "admin",
+      0,
+    ).sites[0]?.state.word;
+  const drifted = ok({ ...healthyNode, config: { state: "drifted", reasons: ["edited"] } } as const);
+  expect(stateWith(cachedNode({}))).toBe("healthy");
+  expect(stateWith({ ...cachedNode({}), isStale: true })).toBe("1 of 2 loading…");
+  expect(stateWith(cachedNode({ status: drifted }))).toBe("1 of 2 needs attention");
 });

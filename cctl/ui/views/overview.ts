@@ -11,22 +11,18 @@ import { faultFromFailedOperation, uiFaultFromError, listNodeFaults } from "./fa
 import { uiStyledLine } from "./lines.ts";
 import { type CachedNodeStatus, isFailedOrRolledBack } from "./snapshot.ts";
 import { buildRunningOperationInfo } from "./running.ts";
+import { type EvaluatedNode, buildOverviewSites } from "./sites.ts";
 
 const LOADING_BADGE: StatusBadge = { word: "loading…", tone: "quiet" };
-
-interface EvaluatedNode {
-  readonly row: OverviewNodeRow;
-  /** Absent if the node gave no usable status. */
-  readonly node?: NodeAnswer;
-}
 
 /** Builds the page's overview. `warning` is in the form that cctl prints, with its hint on a second line. */
 export function buildUiOverview(
   all: readonly CachedNodeStatus[],
   role: OperatorRole | undefined,
+  nowMs: number,
   warning?: string,
 ): UiOverview {
-  const evaluated = all.map((seen) => evaluateNode(seen, role === "admin"));
+  const evaluated = all.map((seen) => ({ ...evaluateNode(seen, role === "admin"), site: seen.site }));
   const differing = describeControllerMismatches(evaluated.flatMap(({ node }) => node ?? []));
   const faults = differing.map((text) => splitIntoFault("cluster", text, /; (?=cctl )/));
   if (warning !== undefined)
@@ -34,6 +30,7 @@ export function buildUiOverview(
   const nodes = evaluated.map(({ row }) => row);
   return {
     verdict: verdictOf(evaluated, differing.length > 0),
+    sites: buildOverviewSites(evaluated, nowMs),
     nodes,
     faults,
     role: role ?? "no certificate",
@@ -47,8 +44,9 @@ function splitIntoFault(subject: string, text: string, at: RegExp): FaultWithHin
 }
 
 function evaluateNode(seen: CachedNodeStatus, isAdmin: boolean): EvaluatedNode {
-  const { address, name, selector, pollCount, lastPoll } = seen;
-  const baseRow = { address, name, pollCount, canChange: false, faults: [] };
+  const { address, name, selector, site, pollCount, lastPoll } = seen;
+  const label = selector === name ? name : escapeControlChars(`${site?.name ?? address}/${name}`);
+  const baseRow = { address, name, label, pollCount, canChange: false, faults: [] };
   const withoutStatus = (error: AppError): EvaluatedNode => {
     const state: StatusBadge = { word: STATE_BY_ERROR.get(error.code) ?? "no status", tone: "bad" };
     return { row: { ...baseRow, state, faults: [uiFaultFromError("no status", error)] } };
@@ -95,7 +93,7 @@ function stateOf({ phase, health: { verdict } }: NodeAnswer): StatusBadge {
 function factsOf(node: NodeAnswer): NonNullable<OverviewNodeRow["facts"]> {
   const { config, kubernetes, ha, automatic } = node;
   return {
-    is: escapeControlChars([node.role, node.cluster].filter((part) => part !== undefined).join(" of ")),
+    role: escapeControlChars(node.role ?? ""),
     config: { word: escapeControlChars(config.state), tone: config.state === "in-sync" ? "good" : "warn" },
     release: escapeControlChars(node.os.booted.version),
     ...(automatic?.available && { update: escapeControlChars(automatic.available.version) }),
@@ -151,6 +149,6 @@ function verdictOf(all: readonly EvaluatedNode[], doClustersDiffer: boolean): St
 
 function clause(nodes: readonly EvaluatedNode[], one: string, several: string): string | undefined {
   if (nodes.length === 0) return undefined;
-  const who = nodes.length > 2 ? `${nodes.length} nodes` : nodes.map(({ row }) => row.name).join(" and ");
+  const who = nodes.length > 2 ? `${nodes.length} nodes` : nodes.map(({ row }) => row.label).join(" and ");
   return `${who} ${nodes.length === 1 ? one : several}`;
 }

@@ -2,6 +2,7 @@ import type { NodeAnswer, OperationAnswer } from "../../../api/wire.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import type { Operation } from "../../../api/records.ts";
+import type { Site } from "../../sites/model.ts";
 
 /**
  * The last known state of the operation most recently seen running on a node. The node may since have finished it or
@@ -29,6 +30,7 @@ export interface CachedNodeStatus {
   readonly name: string;
   /** The argument that selects the node in a suggested command. */
   readonly selector: string;
+  readonly site?: Site | undefined;
   readonly pollCount: number;
   /** The latest poll result. Undefined before the first poll. */
   readonly lastPoll: NodePollResult | undefined;
