@@ -84,8 +84,10 @@ export async function createNodeStatusCache(
       : Math.max(clock.monotonicMs() - lastPoll.monotonicMs, clock.nowMs() - lastPoll.atMs);
   const readSites = createSiteReader(context, entryOf);
   const toCachedNodes = async (all: readonly Member[]): Promise<readonly CachedNodeStatus[]> => {
+    // The statuses are taken first, because a poll that ends while the store is read would have no site yet.
+    const nodes = all.map(toCachedNode);
     const sites = await readSites(all);
-    return all.map((member) => ({ ...toCachedNode(member), site: sites.get(member.address) }));
+    return nodes.map((node) => ({ ...node, site: sites.get(node.address) }));
   };
   const toCachedNode = ({ address, name = address, selector }: Member): CachedNodeStatus => {
     const { lastPoll, pollCount } = entryOf(address);
