@@ -1,19 +1,20 @@
 /** Starts containers on a node without k0s, with their files where containerd would put them. */
-import { cpSync, writeFileSync } from "node:fs";
+import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { BUNDLES_DIRECTORY } from "../../../k0s/pods/directory-users.ts";
 import { RUNC_ARGV } from "../../../k0s/pods/freezer.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 import { RUNC } from "./hold-pause.ts";
 
+export const findHostRunc = (): string => Bun.which("runc", { PATH: `/usr/sbin:${process.env["PATH"]}` }) ?? "runc";
+
 export function installRunc(node: ContainerNode): void {
-  const runc = Bun.which("runc", { PATH: `/usr/sbin:${process.env["PATH"]}` }) ?? "runc";
-  cpSync(runc, join(node.directory, RUNC_ARGV[0]), { dereference: true });
+  cpSync(findHostRunc(), join(node.directory, RUNC_ARGV[0]), { dereference: true });
 }
 
 /** Starts an idle container that mounts `source`. */
 export async function startContainer(
-  node: ContainerNode,
+  node: Pick<ContainerNode, "shell">,
   name: string,
   source: string,
   access: "rw" | "ro",
@@ -31,10 +32,9 @@ export async function startContainer(
     linux: { cgroupsPath: `/test-pods/${name}`, namespaces: [{ type: "mount" }, { type: "pid" }] },
     annotations: { "io.kubernetes.cri.container-name": name },
   };
-  writeFileSync(join(node.directory, "var/config.json"), JSON.stringify(spec));
   const bundle = `${BUNDLES_DIRECTORY}/${name}`;
   await node.shell.must(
-    `mkdir -p ${bundle}/rootfs && cd ${bundle} && cp /var/config.json . &&
+    `mkdir -p ${bundle}/rootfs && cd ${bundle} && printf %s '${JSON.stringify(spec)}' >config.json &&
      ${RUNC} run --detach ${name} >log 2>&1 || { cat log; false; }`,
   );
 }
