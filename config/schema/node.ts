@@ -90,7 +90,7 @@ export const nodeBlockSchema = z
         class: "safe",
         isSet: true,
         description:
-          "Taints of the Kubernetes Node. Taints that others set are kept. A change on a worker needs a controller.",
+          "Taints of the Kubernetes Node. Taints that others set are kept. Startup taints, such as Cilium's, are set only at registration. A change on a worker needs a controller.",
         examples: [[{ key: "dedicated", value: "press", effect: "NoSchedule" }]],
       }),
     sysctls: sysctlsSchema,

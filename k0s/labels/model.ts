@@ -44,6 +44,20 @@ export interface LabelOrTaintChange {
   readonly text: string;
 }
 
+const STARTUP_TAINT_KEYS: readonly RegExp[] = [
+  // Cilium and several CSI drivers use this name, each with its own prefix.
+  /\/agent-not-ready$/,
+  /^cni\.istio\.io\/not-ready$/,
+  /^node\.cloudprovider\.kubernetes\.io\/uninitialized$/,
+  /^node\.kubernetes\.io\/(?:not-ready|network-unavailable)$/,
+  /^readiness\.k8s\.io\//,
+  /^(?:startup|ignore)-taint\.cluster-autoscaler\.kubernetes\.io\//,
+];
+
+/** A startup taint is set when the kubelet registers, and an agent removes it once that agent is ready on the node. */
+export const isStartupTaint = ({ key }: Pick<StoredTaint, "key">): boolean =>
+  STARTUP_TAINT_KEYS.some((pattern) => pattern.test(key));
+
 export const formatTaint = ({ key, value, effect }: Taint | StoredTaint): string =>
   `${key}${value === undefined || value === "" ? "" : `=${value}`}:${effect}`;
 

@@ -51,6 +51,27 @@ describe("a machine's own Node", () => {
   });
 });
 
+describe.each([
+  "node.cilium.io/agent-not-ready=true:NoExecute",
+  "ebs.csi.aws.com/agent-not-ready:NoExecute",
+  "node.cloudprovider.kubernetes.io/uninitialized=true:NoSchedule",
+  "startup-taint.cluster-autoscaler.kubernetes.io/gpu:NoSchedule",
+])("the startup taint %s", (taint) => {
+  const desired = { labels: [], taints: [taint, "gpu:NoSchedule"] };
+
+  test("is not set again after its owner has removed it, unlike other taints", () => {
+    const changes = [{ kind: "taint", action: "set", text: "gpu:NoSchedule" }] as const;
+    expect(findNodeDifferences(nodeWith({}), desired, desired)).toEqual(changes);
+    expect(planWorkerNodeUpdate(nodeWith({}), { ...desired, formerTaints: [] }).changes).toEqual(changes);
+  });
+
+  test("stays on the Node until it leaves the document", () => {
+    const node = patched(nodeWith(desired), planOwnNodeUpdate(nodeWith(desired), desired, NONE, "controller"));
+    expect(entriesOf(node)).toContain(taint);
+    expect(entriesOf(patched(node, planOwnNodeUpdate(node, NONE, NONE, "controller")))).toEqual([]);
+  });
+});
+
 describe("a controller that changes a worker's Node", () => {
   const claiming = (node: LabelledNode, record: string): LabelledNode => ({
     ...node,

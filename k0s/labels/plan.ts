@@ -9,6 +9,7 @@ import {
   CONTROL_PLANE_LABELS,
   formatLabels,
   formatTaint,
+  isStartupTaint,
   type LabelledNode,
   type LabelOrTaintChange,
   type LabelsAndTaints,
@@ -68,8 +69,16 @@ function diffEntries(
   ];
 }
 
-const diffTaints = (node: LabelledNode, desired: readonly string[], unverified: readonly string[]) =>
-  diffEntries("taint", { present: node.taints.map(formatTaint), owned: verifiedTaintsOf(node) ?? unverified, desired });
+/** A startup taint is never set here, because that would evict or block pods on a node whose agent is already ready. */
+function diffTaints(
+  node: LabelledNode,
+  desired: readonly string[],
+  unverified: readonly string[],
+): readonly LabelOrTaintChange[] {
+  const owned = verifiedTaintsOf(node) ?? unverified;
+  const changes = diffEntries("taint", { present: node.taints.map(formatTaint), owned, desired });
+  return changes.filter(({ action, text }) => action === "remove" || !isStartupTaint(parseTaint(text)));
+}
 
 /** `former` is what the machine's earlier documents set, and stands in for the record on a Node that has none. */
 const ownedEntriesOf = (node: LabelledNode, former: LabelsAndTaints): LabelsAndTaints => ({
