@@ -12,30 +12,46 @@ import { isSameFieldValue } from "../diff/fields.ts";
 import { listImageBundlesToImport, isSameImageBundle } from "../lib/images/bundle.ts";
 import { listConfigPartsForFiles, type NodeConfigPart } from "../render/parts.ts";
 import { findPeerByKey } from "../wireguard/peer-changes.ts";
-import { isChartFileUpgrade } from "../config/chart-files.ts";
+import { isSameChart } from "../config/chart-reference.ts";
+import { isExactChartVersion } from "../k0s/charts/model.ts";
+import { isStartupTaint } from "../k0s/labels/model.ts";
 import { describeVolumesChange } from "../k0s/volumes/plan.ts";
 import { describeVolumeBackups } from "./volume-backup-consequences.ts";
 
 const findByName = <T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined =>
   list.find((one) => one.name === name);
 
-function describeAddon(addon: Addon, before: Addon | undefined): string | undefined {
-  const { name } = addon;
+function describeAddon(addon: Addon, before: Addon | undefined): readonly string[] {
+  const { name, chart, namespace } = addon;
   if (before === undefined) {
     const version = addon.version === undefined ? "" : ` ${addon.version}`;
-    return `helm installs ${name}${version} (${addon.chart}) in namespace ${addon.namespace}`;
+    return [`helm installs ${name}${version} (${chart}) in namespace ${namespace}`];
   }
-  const isOtherChart = addon.chart !== before.chart && !isChartFileUpgrade(before.chart, addon.chart);
-  if (addon.namespace !== before.namespace || isOtherChart) {
-    return `helm reinstalls ${name} (${addon.chart}) in namespace ${addon.namespace}; the old release is already uninstalled`;
-  }
-  if (addon.version !== before.version) {
-    return `helm changes ${name} from ${before.version ?? "the newest version"} to ${addon.version ?? "the newest version"}`;
-  }
-  if (addon.sha256 !== before.sha256) return `helm upgrades ${name} from ${addon.chart}`;
-  const isSame = isSameJson([addon.values, addon.repository?.url], [before.values, before.repository?.url]);
-  return isSame ? undefined : `helm upgrades ${name} with its changed settings`;
+  if (namespace !== before.namespace || !isSameChart(before.chart, chart))
+    return [`helm reinstalls ${name} (${chart}) in namespace ${namespace}; the old release is already uninstalled`];
+  const upgrade = describeAddonUpgrade(addon, before);
+  const hasNewUrl = addon.repository?.url !== before.repository?.url;
+  const hasNewAddress = addon.sha256 === undefined && chart !== before.chart;
+  if (!hasNewUrl && !hasNewAddress) return upgrade === undefined ? [] : [upgrade];
+  // k0s does not compare addresses, but at each start it upgrades every add-on that has no exact version.
+  const effect = isExactChartVersion(addon.version)
+    ? `helm does not upgrade ${name} until its version or values change, so the new address is not tried yet`
+    : `helm upgrades ${name} from ${chart}`;
+  const caution = `add-on ${name} now comes from ${chart}; check that this is the same chart, because an upgrade deletes the objects that it lacks`;
+  return [...(hasNewAddress ? [caution] : []), upgrade ?? effect];
 }
+
+function describeAddonUpgrade({ name, chart, version, sha256, values }: Addon, before: Addon): string | undefined {
+  if (version !== before.version)
+    return `helm changes ${name} from ${before.version ?? "the newest version"} to ${version ?? "the newest version"}`;
+  if (sha256 !== before.sha256) return `helm upgrades ${name} from ${chart}`;
+  return isSameJson(values, before.values) ? undefined : `helm upgrades ${name} with its changed settings`;
+}
+
+const describeStartupTaints = (running: Document, { node }: Document): readonly string[] =>
+  node.taints
+    .filter((taint) => isStartupTaint(taint) && !running.node.taints.some((old) => isSameJson(old, taint)))
+    .map(({ key }) => `the startup taint ${key} is set only when the Node registers, not by this apply`);
 
 function describePeers(running: Document, proposal: Document): readonly string[] {
   return proposal.wireguard.flatMap(({ name, peers }) => {
@@ -175,10 +191,7 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
         : "k0scontroller restarts: this node's Kubernetes API is unavailable for about a minute; pods keep running",
     );
   }
-  for (const addon of proposal.addons) {
-    const line = describeAddon(addon, findByName(running.addons, addon.name));
-    if (line !== undefined) lines.push(line);
-  }
+  for (const addon of proposal.addons) lines.push(...describeAddon(addon, findByName(running.addons, addon.name)));
   for (const { name } of running.addons) {
     if (findByName(proposal.addons, name) === undefined) {
       lines.push(
@@ -194,7 +207,7 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
   lines.push(...describeBackups(running, proposal), ...describeBackupStore(running, proposal));
   lines.push(...describeRegistries(running, proposal, diff));
   lines.push(...describeImages(running, proposal), ...describeVolumesChange(running, proposal));
-  lines.push(...describeChangedDataLocations(running, proposal));
+  lines.push(...describeChangedDataLocations(running, proposal), ...describeStartupTaints(running, proposal));
   lines.push(...describeHost(running, proposal), ...describeFirewall(running, proposal));
   for (const override of diff.overrides) {
     lines.push(

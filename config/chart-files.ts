@@ -42,14 +42,3 @@ export const encodeChartFile = (bytes: Uint8Array): readonly [name: string, text
   chartFileName(sha256Of(bytes)),
   Buffer.from(bytes).toString("base64"),
 ];
-
-/** Returns `traefik` for `repository/traefik`, `oci://host/traefik:1.0.0` and `./traefik-1.0.0.tgz`. */
-const baseNameOf = (chart: string): string =>
-  chart.slice(chart.lastIndexOf("/") + 1).replace(/(?:-v?\d+\.\d.*)?\.tgz$|[:@].*/, "");
-
-/**
- * Returns true if Helm can upgrade a release from one chart to the other: a file replaces a file, or a chart of the
- * same name moves between a repository and a file.
- */
-export const isChartFileUpgrade = (old: string, next: string): boolean =>
-  [old, next].every(isChartFilePath) || ([old, next].some(isChartFilePath) && baseNameOf(old) === baseNameOf(next));

@@ -21,7 +21,7 @@ import { findRemovedManifestObjects } from "./objects.ts";
 import { findManagedPathsChangedByPatch, listChartNames, isEquivalentK0sConfig } from "./overrides.ts";
 import { requestsOtherK0sVersion, alignEquivalentFields } from "./same-meaning.ts";
 import { renderProxyAndTrustFiles } from "../render/outbound/render.ts";
-import { isChartFileUpgrade } from "../config/chart-files.ts";
+import { isSameChart } from "../config/chart-reference.ts";
 import { isRepositoryPasswordField } from "../k0s/repository-passwords.ts";
 
 export interface DocumentDiff {
@@ -122,8 +122,8 @@ const movedAddonName = (path: string): string | undefined => /^addons\[(.+)\]\.(
 const isChartUninstalled = (name: string | undefined, { chartPresences }: DiffOptions): boolean =>
   name !== undefined && chartPresences?.get(name)?.is === "gone";
 
-const isNewChartFile = ({ name, old, new: next }: RawFieldChange): boolean =>
-  name === "chart" && isChartFileUpgrade(String(old), String(next));
+const isNewChartAddress = ({ name, old, new: next }: RawFieldChange): boolean =>
+  name === "chart" && isSameChart(String(old), String(next));
 
 /** Reclassifies removals that delete nothing from the cluster as ordinary safe changes. */
 function allowHarmlessRemovals({ changes, gone }: DocumentFieldChanges, options: DiffOptions): DocumentFieldChanges {
@@ -140,7 +140,7 @@ function allowHarmlessRemovals({ changes, gone }: DocumentFieldChanges, options:
   const relaxed = changes.map((change) =>
     handedOver !== undefined && change.path.startsWith("network.handover.") && !("new" in change)
       ? { ...change, class: "host" as const }
-      : isChartUninstalled(movedAddonName(change.path), options) || isNewChartFile(change)
+      : isChartUninstalled(movedAddonName(change.path), options) || isNewChartAddress(change)
         ? { ...change, class: "safe" as const }
         : change,
   );

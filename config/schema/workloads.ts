@@ -70,10 +70,10 @@ export const addonsSchema = z
         examples: ["cert-manager"],
       }),
       chart: chart.meta({
-        // Changing the chart or namespace of an existing release would uninstall it along with its data.
+        // An unrelated chart would delete the release's objects and data. The diff allows another address of the same one.
         class: "immutable",
         description:
-          "Chart to install. A chart file is sent with the document, and another file upgrades the release. To change to another chart, uninstall the add-on first.",
+          "Chart to install. A chart file is sent with the document. Another file, or the same chart name at another address, keeps the release. To change to another chart, uninstall the add-on first.",
         rule: "repository/chart, with the repository declared by any add-on; oci://…; or a .tgz file, as a path from the document that starts with ./ or ../",
         examples: ["jetstack/cert-manager", "oci://registry.example.net/charts/whoami"],
       }),

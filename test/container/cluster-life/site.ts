@@ -63,6 +63,10 @@ export async function startPodWithVolume(site: Site, controller: string, nodeNam
   await eventually("the pod and its volume to be created", () =>
     site.node(controller).kubectl(["apply", "-f", "-"], `---\n${renderVolumeChart(nodeName)}`),
   );
+  await writeToVolume(site, controller);
+}
+
+export async function writeToVolume(site: Site, controller: string): Promise<void> {
   await inShopPod(site, controller, `echo ${VOLUME_CONTENT} | tee /data/orders`);
 }
 
