@@ -116,11 +116,15 @@ const listSetFields = (map: MapTree = EMPTY_MAP): readonly (readonly [string, Tr
  * A peer in the file overrides the fields of the generated peer with its public key, and is added if there is none. A
  * generated peer keeps the preshared key that the node has for it, and its endpoint if no other is known.
  */
-function mergePeers(generated: readonly Tree[], written: readonly Tree[], running: readonly Tree[]): readonly Tree[] {
+export function mergePeers(
+  generated: readonly Tree[],
+  written: readonly Tree[],
+  running: readonly Tree[],
+): readonly Tree[] {
   if (written.length + running.length === 0) return generated;
   const keyOf = (peer: Tree): unknown => getTreeValue(peer, "publicKey");
   const byKey = (peers: readonly Tree[]) => new Map(peers.map((peer) => [keyOf(peer), peer]));
-  const [inFile, onNode, inMesh] = [byKey(written), byKey(running), byKey(generated)];
+  const [inFile, onNode, inMesh] = [byKey(written.toReversed()), byKey(running), byKey(generated)];
   const merged = generated.map((peer): Tree => {
     const [own, old] = [inFile.get(keyOf(peer)), onNode.get(keyOf(peer))];
     if (peer.kind !== "map") return peer;
@@ -132,5 +136,6 @@ function mergePeers(generated: readonly Tree[], written: readonly Tree[], runnin
     }
     return { ...peer, entries };
   });
-  return [...merged, ...written.filter((peer) => !inMesh.has(keyOf(peer)))];
+  // A second entry for the same key stays in the list, so that validation reports it.
+  return [...merged, ...written.filter((peer) => !inMesh.has(keyOf(peer)) || inFile.get(keyOf(peer)) !== peer)];
 }

@@ -35,6 +35,36 @@ test("a machine gets a tunnel that routes only the operators, and no new restric
   });
 });
 
+const withPeers = (...peers: readonly object[]): object => ({ wireguard: [{ name: "hub0", peers }] });
+const GENERATED_PEER = { ...PEER, allowedIPs: HUB.operators, persistentKeepalive: 25 };
+
+test.each([{ presharedKeyFrom: { file: "/etc/corium/secrets/psk" } }, { endpoint: "192.0.2.1:51820" }])(
+  "%j in the hub's peer keeps its other fields",
+  (fields) => {
+    const rendered = renderController(withPeers({ publicKey: PEER.publicKey, ...fields }));
+    expect(rendered).toMatchObject(withPeers({ ...GENERATED_PEER, ...fields }));
+  },
+);
+
+test("another peer joins the hub, and replaces it only if it routes the operators", () => {
+  const other = { publicKey: fakeMeshPublicKey("other"), endpoint: "192.0.2.1:51820", allowedIPs: ["10.201.0.0/24"] };
+  expect(renderController(withPeers(other))).toMatchObject(withPeers(GENERATED_PEER, other));
+  const otherHub = { ...other, allowedIPs: HUB.operators };
+  expect(renderController(withPeers(otherHub))).toMatchObject(withPeers(otherHub));
+});
+
+test("a mistake in the hub's peer is reported where it is written", () => {
+  const peer = { publicKey: PEER.publicKey };
+  const all = withPeers({ ...peer, presharedKey: "short" });
+  expect(listFindings({}, { all })).toEqual(["value all.wireguard[0].peers[0].presharedKey"]);
+  const twice = withPeers(peer, { ...peer, allowedIPs: ["10.201.0.0/24"] });
+  expect(listFindings({}, { all: twice })).toEqual(["conflict all.wireguard[0].peers[1].publicKey"]);
+});
+
+test("a preshared key in the hub block gets a hint to its place", () => {
+  expect(load({ presharedKey: "x" }).findings).toMatchObject([{ hint: expect.stringContaining("name: hub0, peers:") }]);
+});
+
 test("the restrictions that the file sets let the operators in through the tunnel", () => {
   const lan = "192.168.1.0/24";
   const block = { firewall: { operators: [lan] }, api: { enabled: true, allowFrom: [lan], listen: ["192.168.1.11"] } };

@@ -2,11 +2,12 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { Document } from "../document.ts";
-import { isInAnyRange } from "../ip.ts";
+import { ipRangesOverlap, isInAnyRange } from "../ip.ts";
+import { mergePeers } from "./generate.ts";
 import { mergeBlocks } from "./merge.ts";
 import { assignMeshAddresses, findMeshAddress, findMeshInterface } from "./mesh.ts";
 import { type ClusterFile, type ClusterHub, getMachineEndpoint, HUB_INTERFACE, type MachineEntry } from "./model.ts";
-import { EMPTY_MAP, getTree, getTreeValue, type MapTree, toTree, type Tree, withTree } from "./tree.ts";
+import { EMPTY_MAP, getTree, getTreeItems, getTreeValue, type MapTree, toTree, type Tree, withTree } from "./tree.ts";
 
 /** Common NAT routers forget an idle UDP mapping after 30 seconds. */
 export const DEFAULT_HUB_KEEPALIVE_SECONDS = 25;
@@ -53,7 +54,7 @@ export function withHubTunnel<T extends MachineEntry>(machine: T, hub: ClusterHu
   if (hub === undefined) return machine;
   const items = [buildInterface(machine, hub, address === undefined ? hub.network : `${address}/32`)];
   const generated = withTree(EMPTY_MAP, ["wireguard"], { kind: "list", items, origin: undefined });
-  const written = withTree(EMPTY_MAP, ["wireguard"], getTree(machine.fields, "wireguard"));
+  const written = withTree(EMPTY_MAP, ["wireguard"], withHubPeer(machine, hub));
   let fields = withTree(machine.fields, ["wireguard"], getTree(mergeBlocks(generated, written), "wireguard"));
   fields = extendRestriction(fields, ["firewall", "operators"], hub.operators);
   fields = extendRestriction(fields, ["api", "allowFrom"], hub.operators);
@@ -62,7 +63,7 @@ export function withHubTunnel<T extends MachineEntry>(machine: T, hub: ClusterHu
 }
 
 function buildInterface(machine: MachineEntry, hub: ClusterHub, address: string): Tree {
-  const { publicKey, endpoint, operators, mtu, persistentKeepalive = DEFAULT_HUB_KEEPALIVE_SECONDS } = hub;
+  const { mtu } = hub;
   const written = findHubInterface(machine);
   const hasOwnKey = (getTree(written, "privateKey") ?? getTree(written, "privateKeyFrom")) !== undefined;
   const entries = new Map([
@@ -71,11 +72,36 @@ function buildInterface(machine: MachineEntry, hub: ClusterHub, address: string)
   ]);
   if (mtu !== undefined) entries.set("mtu", toTree(mtu, ["hub", "mtu"]));
   if (!hasOwnKey) entries.set("generateKey", toTree(true, ["hub"]));
-  // The schema has checked the peer's other fields, so a finding about the peer concerns its ranges.
-  const peer = { publicKey, endpoint, allowedIPs: operators, persistentKeepalive };
-  entries.set("peers", toTree([peer], ["hub", "operators"]));
+  entries.set("peers", buildPeers(hub));
   return { kind: "map", entries, origin: written?.origin ?? ["hub"] };
 }
+
+function buildPeers(hub: ClusterHub): Tree {
+  const { publicKey, endpoint, operators, persistentKeepalive = DEFAULT_HUB_KEEPALIVE_SECONDS } = hub;
+  // The schema has checked the peer's other fields, so a finding about the peer concerns its ranges.
+  return toTree([{ publicKey, endpoint, allowedIPs: operators, persistentKeepalive }], ["hub", "operators"]);
+}
+
+/** Returns the machine's own `wireguard` list, with the hub merged into any peers that it lists for the tunnel. */
+function withHubPeer(machine: MachineEntry, hub: ClusterHub): Tree | undefined {
+  const list = getTree(machine.fields, "wireguard");
+  const tunnel = findHubInterface(machine);
+  const peers = getTree(tunnel, "peers");
+  if (list?.kind !== "list" || tunnel === undefined || peers?.kind !== "list" || usesOtherHub(peers.items, hub))
+    return list;
+  const items = mergePeers(getTreeItems(buildPeers(hub)), peers.items, []);
+  return {
+    ...list,
+    items: list.items.with(list.items.indexOf(tunnel), withTree(tunnel, ["peers"], { ...peers, items })),
+  };
+}
+
+/** Returns true if the peers leave the hub out and reach the operators another way. */
+const usesOtherHub = (peers: readonly Tree[], { publicKey, operators }: ClusterHub): boolean =>
+  peers.every((peer) => getTreeValue(peer, "publicKey") !== publicKey) &&
+  peers
+    .flatMap((peer) => getTreeValue(peer, "allowedIPs"))
+    .some((range) => typeof range === "string" && operators.some((each) => ipRangesOverlap(range, each)));
 
 /** Adds to a list that limits who reaches the node. A list that the file does not set limits nothing, and stays unset. */
 function extendRestriction(fields: MapTree, path: readonly string[], values: readonly string[]): MapTree {

@@ -154,6 +154,8 @@ function withOutlineHint(problem: DocumentProblem): DocumentProblem {
   const key = String(path.at(-1));
   // YAML reads an unquoted [2001:db8::11] as a list.
   if (code === "type" && key === "address") return { hint: clusterFileHints.oneAddress, ...problem };
+  if (code === "unknown-key" && path[0] === "hub" && /^presharedKey(?:From)?$/.test(key))
+    return { ...problem, hint: clusterFileHints.hubPeerField(key) };
   if (code !== "unknown-key" || path[0] === "mesh" || path[0] === "hub" || !Object.hasOwn(documentSchema.shape, key))
     return problem;
   return { ...problem, hint: path.length === 1 ? clusterFileHints.belowAll(key) : clusterFileHints.belowDocument(key) };

@@ -191,6 +191,8 @@ export const clusterFileMessages = {
 /** Hints that a cluster file adds to the findings of the schema. */
 export const clusterFileHints = {
   oneAddress: 'write one address, and quote it if it has brackets, as in "[2001:db8::1]:7443"',
+  hubPeerField: (key: string): string =>
+    `set it in each machine's document: wireguard: [{ name: hub0, peers: [{ publicKey: HUB_KEY, ${key}: … }] }]`,
   belowAll: (key: string): string => `${key} is a document field: put it under all, controllers or workers`,
   belowDocument: (key: string): string => `${key} is a document field: put it under the machine's document key`,
 };
