@@ -2,6 +2,7 @@
  * Decides which keys a finding may print. A secret that lost its field name or colon ends up in the position of a key.
  */
 import type * as z from "zod";
+import { findFieldBySynonym } from "./field-synonyms.ts";
 import { containsEncodedKey } from "./messages/codes.ts";
 import { isMisspelling } from "./names.ts";
 import { isSecretFieldPath, type DocumentFieldPath } from "./path.ts";
@@ -28,7 +29,7 @@ const FIELD_NAMES = new Set([
 export function isYamlKeySafeToPrint(key: string, known: readonly string[] | undefined): boolean {
   if (key.length < MIN_SECRET_LENGTH || FIELD_NAMES.has(key)) return true;
   if (known === undefined) return false;
-  if (isMisspelling(key, known)) return true;
+  if (isMisspelling(key, known) || findFieldBySynonym(key, known) !== undefined) return true;
   const isBesideSecret = known.some((name) => isSecretFieldPath([name]) || name === "authFile");
   return !isBesideSecret && key.length <= 20 && /^_*[A-Za-z]+(?:[-_.][A-Za-z]+)*_*$/.test(key);
 }

@@ -151,3 +151,29 @@ test("lists the allowed values instead of suggesting quotes when an enum field i
   expect(JSON.stringify(finding)).not.toContain("quote the");
   expect(JSON.stringify(finding)).toContain("download");
 });
+
+describe("a hint does not lead to the next error", () => {
+  const addon = (fields: string): string => `addons: [{name: a, chart: oci://r/a, ${fields}}]`;
+
+  test.each([
+    [addon("timeout: 600"), "add a unit, as in 600s"],
+    [addon("timeout: 5"), "e.g. 90s"],
+    ["api: {operatorCAFrom: {file: /ca, waitFor: 30}}", "add a unit, as in 30s"],
+    ["install: {disk: {minSize: 500}}", "use a number with a unit"],
+    ["upgrades: {maxDownloadRate: 2000}", "use bits per second"],
+  ])("%s is not told to add quotes", (block, hint) => {
+    expect(formattedFindings(`role: single\n${block}`)).toContain(`hint: ${hint}`);
+  });
+
+  test.each([
+    [addon("repository: {name: r, url: oci://r, username: u}"), "username", "user"],
+    ["registries: [{host: r.example, username: u}]", "username", "user"],
+    ["backup: {s3: {secret_key: s}}", "secret_key", "secretAccessKey"],
+    [addon("targetNamespace: a"), "targetNamespace", "namespace"],
+    ["dns: {nameservers: [192.0.2.53]}", "nameservers", "servers"],
+  ])("%s gets Corium's name for another tool's key", (block, key, field) => {
+    expect(formattedFindings(`role: single\n${block}`)).toContain(
+      `.${key}: unknown key "${key}"\n  hint: did you mean "${field}"?`,
+    );
+  });
+});

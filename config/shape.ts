@@ -5,6 +5,8 @@ import type { ValidationProblem } from "./messages/codes.ts";
 import { quoteUserText } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { valueTypeHints, valueTypeNames } from "./messages/kinds.ts";
+import { invalidValueMessages } from "./messages/values.ts";
+import { findFieldBySynonym } from "./field-synonyms.ts";
 import { findClosestWord } from "./names.ts";
 import { formatDocumentPath, getValueAtPath, isSecretFieldPath, type DocumentFieldPath } from "./path.ts";
 import { isYamlKeySafeToPrint } from "./displayed-keys.ts";
@@ -102,7 +104,7 @@ function unknownKey(context: Context, path: DocumentFieldPath, key: string): Val
         : undefined;
   return yamlErrorMessages.unknownKey(
     isYamlKeySafeToPrint(key, known) ? key : undefined,
-    hint === undefined ? findClosestWord(key, known) : undefined,
+    hint === undefined ? (findFieldBySynonym(key, known) ?? findClosestWord(key, known)) : undefined,
     known,
     hint,
   );
@@ -223,7 +225,7 @@ function numberHint(value: unknown, place: YamlValueLocation | undefined): strin
 }
 
 /**
- * Suggests quoting a number or boolean, and adds the field's own hint if quotes would not be enough, as with `minSize:
+ * Suggests quoting a number or boolean, or gives the field's own hint if quotes would not be enough, as with `minSize:
  * 500`. A map in place of a string usually comes from an unquoted colon, as in the comment of an SSH key.
  */
 function textHint(
@@ -241,7 +243,9 @@ function textHint(
   const source = place?.source ?? String(value);
   const [issue] = schema.safeParse(source).error?.issues ?? [];
   const found = issue?.code === "custom" ? (issue.params?.["problem"] as ValidationProblem | undefined) : undefined;
-  return valueTypeHints.quoteText(source, found?.hint);
+  if (found === undefined) return valueTypeHints.quoteText(source);
+  const isSeconds = found.message === invalidValueMessages.duration().message && schema.safeParse(`${source}s`).success;
+  return isSeconds ? valueTypeHints.addUnit(`${source}s`) : valueTypeHints.beyondQuotes(found.hint ?? found.message);
 }
 
 /** Warns about ambiguous notation in number fields. For example, `012` is 12 here but 10 in YAML 1.1. */

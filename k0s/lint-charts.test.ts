@@ -17,6 +17,29 @@ test("warns about an add-on without an exact version, which k0s upgrades at ever
   }
 });
 
+const BY_DIGEST = `oci://r.example/a@sha256:${"a".repeat(64)}`;
+
+test.each([
+  ["r/a", "latest", 'helm refuses "latest"'],
+  ["r/a", "^1.2", "newest matching version"],
+  ["r/a", "x", "newest matching version"],
+  ["oci://r.example:5000/a:latest", undefined, 'helm refuses "latest"'],
+  ["oci://r.example/a:1.2.3", "1.2.4", "differs from the chart's tag 1.2.3"],
+  ["oci://r.example/a:1.2.3", undefined, "to the same chart again"],
+  ["oci://r.example/a", "^1.2", "fails to look up a chart's versions"],
+  [BY_DIGEST, "1.2.3", "fails to look up a chart's digest"],
+])("says what Helm does with %s at version %p", (chart, version, message) => {
+  const document = makeDocument({ addons: [{ ...addon, chart, ...(version && { version }) }] });
+  const { findings } = renderK0sConfig({ document, addresses: {} });
+  expect(findings).toMatchObject([{ path: "addons[0].version", message: expect.stringContaining(message) }]);
+});
+
+test("accepts a tag that equals the version, and a digest in a declared registry", () => {
+  const tagged = { ...addon, chart: "oci://r.example:5000/a:1.2.3", version: "1.2.3" };
+  const pinned = { ...tagged, name: "b", chart: BY_DIGEST, repository: { name: "r", url: "oci://r.example" } };
+  expect(listFindings(makeDocument({ addons: [tagged, pinned] }))).toEqual([]);
+});
+
 test("warns with a hint about a patched chart version that k0s would not read as a string", () => {
   const patched = (chart: object) => {
     const charts = [{ name: "b", chartname: "r/b", namespace: "default", ...chart }];

@@ -2,7 +2,9 @@
  * Lints Helm charts and repositories. k0s pastes their fields verbatim into an object that is then parsed as YAML 1.1.
  * A value that does not parse as a string there silently stops every add-on in the cluster.
  */
+import { parseOciChart } from "../config/chart-reference.ts";
 import type { Document } from "../config/document.ts";
+import { quoteUserText } from "../config/messages/codes.ts";
 import { formatDocumentPath, getValueAtPath } from "../config/path.ts";
 import { isStringInYaml11 } from "../config/yaml11.ts";
 import type { Finding } from "../lib/core/finding.ts";
@@ -13,6 +15,9 @@ const REPOSITORIES = ["spec", "extensions", "helm", "repositories"];
 
 /** Matches a full version as a chart declares it. Only such a version pins what gets installed. */
 const EXACT_VERSION = /^v?\d+\.\d+\.\d+(?:-[\dA-Za-z.-]+)?(?:\+[\dA-Za-z.-]+)?$/;
+/** Matches what Helm takes as an OCI tag without listing the tags. */
+const SINGLE_VERSION = /^v?\d+(?:\.\d+){0,2}(?:[-+][\w.+-]+)?$/;
+const VERSION_OR_RANGE_START = /^[\s<>=!~^]*v?(?:[\d*]|[xX]\b)/;
 
 /** Returns the string that k0s's YAML parser reads from a pasted value, or undefined if it would not be a string. */
 function parsePastedString(pasted: string): string | undefined {
@@ -64,14 +69,65 @@ export function lintHelmCharts(config: unknown, patch: unknown): readonly Findin
     }
     const version = chart["version"];
     const read = typeof version === "string" && !isVersionUnset(version) ? parsePastedString(version) : undefined;
-    if (isVersionUnset(version) || (read !== undefined && !EXACT_VERSION.test(read))) {
-      const what = read === undefined ? "no version" : `no exact version (${read})`;
-      const message = `${what}: each time k0s starts, it upgrades ${String(chart["name"])} to the newest matching version`;
-      const hint = "set the chart's full version, e.g. 1.2.3";
-      warn("version", { code: "chart-version", message, hint });
-    }
+    if (read === undefined && !isVersionUnset(version)) continue;
+    const reference = String(chart["chartname"]);
+    const found =
+      findRefusedVersion(reference, read) ??
+      findUndeclaredRegistry(reference, read, valueAt(config, REPOSITORIES)) ??
+      findInexactVersion(String(chart["name"]), reference, read);
+    if (found !== undefined) warn("version", { code: "chart-version", ...found });
   }
   return findings;
+}
+
+type VersionProblem = Pick<Finding, "message" | "hint">;
+
+const FULL_VERSION_HINT = "set the chart's full version, e.g. 1.2.3";
+
+function findRefusedVersion(reference: string, version: string | undefined): VersionProblem | undefined {
+  const { tag, digest } = parseOciChart(reference) ?? {};
+  if (tag !== undefined && version !== undefined && tag !== version) {
+    return {
+      message: `helm refuses version ${quoteUserText(version)}, because it differs from the chart's tag ${tag}`,
+      hint: `remove :${tag} from the chart; the version selects the tag`,
+    };
+  }
+  const wanted = version ?? tag;
+  if (wanted === undefined || digest !== undefined || VERSION_OR_RANGE_START.test(wanted)) return undefined;
+  return {
+    message: `helm refuses ${quoteUserText(wanted)}, because it is neither a version nor a range`,
+    hint: tag === undefined ? FULL_VERSION_HINT : `remove :${tag} from the chart, and ${FULL_VERSION_HINT}`,
+  };
+}
+
+/** Helm needs a registry client to list tags or to check a digest, and k0s creates one only for a declared registry. */
+function findUndeclaredRegistry(
+  reference: string,
+  version: string | undefined,
+  repositories: unknown,
+): VersionProblem | undefined {
+  const oci = parseOciChart(reference);
+  if (oci === undefined) return undefined;
+  const wanted = version ?? oci.tag;
+  const needsLookup = oci.digest === undefined ? !SINGLE_VERSION.test(wanted ?? "") : wanted !== undefined;
+  const url = `oci://${oci.host}`;
+  const isDeclared = [repositories].flat().some((each) => [url, `${url}/`].includes(String(valueAt(each, ["url"]))));
+  if (!needsLookup || isDeclared) return undefined;
+  return {
+    message: `k0s fails to look up a chart's ${oci.digest === undefined ? "versions" : "digest"} in a registry that is not declared as a repository`,
+    hint: oci.digest === undefined ? FULL_VERSION_HINT : `add repository: { name: NAME, url: ${url} } to the add-on`,
+  };
+}
+
+function findInexactVersion(name: string, reference: string, version: string | undefined): VersionProblem | undefined {
+  if (EXACT_VERSION.test(version ?? "")) return undefined;
+  const { tag, digest } = parseOciChart(reference) ?? {};
+  const what = version === undefined ? "no version" : `no exact version (${version})`;
+  const target = (tag ?? digest) === undefined ? "the newest matching version" : "the same chart again";
+  return {
+    message: `${what}: each time k0s starts, it upgrades ${name} to ${target}`,
+    hint: EXACT_VERSION.test(tag ?? "") ? `set version: ${tag}` : FULL_VERSION_HINT,
+  };
 }
 
 /**

@@ -25,6 +25,36 @@ export const addonValidationMessages = {
       "the login is not used, because no add-on's chart comes from this URL",
       "for an oci:// chart, set url to oci://HOST, with exactly the chart's host and port",
     ),
+  containerdLogin: (host: string): ValidationProblem =>
+    problem(
+      "no-effect",
+      "helm does not use the login in registries, and pulls this chart without one",
+      `add repository: { name: NAME, url: oci://${host}, user: …, passwordFrom: … } to the add-on`,
+    ),
+  containerdCa: (): ValidationProblem =>
+    problem(
+      "no-effect",
+      "helm does not use the CA in registries to pull this chart",
+      "add the CA to trust.certificates",
+    ),
+  containerdMirrors: (host: string): ValidationProblem =>
+    problem(
+      "no-effect",
+      `helm does not use the mirrors in registries, and pulls this chart from ${quoteUserText(host)}`,
+      "name the mirror in chart, or use a chart file",
+    ),
+  repositoryFile: (): ValidationProblem =>
+    problem(
+      "unusable",
+      "the URL names a file, but Helm appends /index.yaml to it",
+      "use the URL of the directory that contains index.yaml",
+    ),
+  otherKubernetes: (range: string): ValidationProblem =>
+    problem(
+      "unusable",
+      `the chart requires Kubernetes ${quoteUserText(range)}, which excludes the default version of this Corium release`,
+      "compare it with `cctl status NODE`, and use a version of the chart that supports the node's Kubernetes",
+    ),
   checksumMissing: (): ValidationProblem =>
     problem("missing", "a chart file requires sha256", "get it with sha256sum FILE"),
   versionMissing: (): ValidationProblem =>

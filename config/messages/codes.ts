@@ -92,6 +92,7 @@ export const DOCUMENT_FINDING_CODES = {
     severity: "warning",
     meaning: "a server has an IPv6 link-local address, which the node cannot reach",
   },
+  unusable: { severity: "warning", meaning: "an address, a path or a chart is valid, but unlikely to work on a node" },
   "cluster-file": {
     severity: "error",
     meaning: "the file is a cluster file, but the command needs one node's document",

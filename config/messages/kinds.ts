@@ -35,9 +35,9 @@ export const valueTypeHints = {
   blockText: "to write several lines as one string, put | after the key",
   oldBoolean: (value: boolean): string => `only YAML 1.1 reads this as a boolean: write ${value}`,
   oldNumber: "only YAML 1.1 reads this as a number: use plain decimal digits",
-  /** `more` describes any other problem that the value would still have as a string. */
-  quoteText: (source: string, more: string | undefined): string =>
-    `quote the value: ${quoteUserText(source)}${more === undefined ? "" : `; ${more}`}`,
+  quoteText: (source: string): string => `quote the value: ${quoteUserText(source)}`,
+  beyondQuotes: (fix: string): string => `${fix}; quotes alone are not enough`,
+  addUnit: (example: string): string => `add a unit, as in ${example}`,
   below: (key: string, owner: string): string =>
     `${key} is a field of ${owner}: above; indent the line if it belongs there`,
   invisible: (code: number, column: number): string => {

@@ -83,6 +83,12 @@ export const networkValidationMessages = {
       `${quoteUserText(address)} is a link-local address, which is unreachable without an interface`,
       "use a global or unique local (fd00::/8) address of that host",
     ),
+  serviceName: (name: string): ValidationProblem =>
+    problem(
+      "unusable",
+      `${quoteUserText(name)} names a Kubernetes Service, but the node does not use the cluster's DNS`,
+      "use an IP address, or a name that the node's DNS servers resolve",
+    ),
   bondOption: (option: string, mode: string, modes: readonly string[]): ValidationProblem =>
     problem(
       "conflict",

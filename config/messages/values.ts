@@ -190,6 +190,12 @@ export const invalidValueMessages = {
         ? "e.g. daily, Sun 04:00, Mon..Fri 22:30; see systemd.time(7)"
         : `write ${quoteUserText(calendar)}`,
     ),
+  wildcardPath: (): ValidationProblem =>
+    problem(
+      "unusable",
+      "* and ? are not expanded in this path",
+      "write the exact path; a directory includes all that is below it",
+    ),
   duration: (): ValidationProblem => problem("value", "invalid duration", "e.g. 90s, 15m, 1m30s"),
   waitRange: (): ValidationProblem =>
     problem(

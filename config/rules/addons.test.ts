@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { parseDocument } from "../load.ts";
+import { createTestCa } from "../../test/qemu/harness/http.ts";
 import { testRuleCases } from "../../test/support/rule-cases.ts";
 
 const addon = (...fields: string[]): string => `  - {${fields.join(", ")}}\n`;
@@ -146,4 +147,36 @@ test.each([
   ];
   const { findings } = parseDocument(JSON.stringify({ role: "single", addons }), { nowMs: 0 });
   expect(findings).toMatchObject(count === 0 ? [] : [{ code: "no-effect", path: "addons[0].repository.url" }]);
+});
+
+describe("a chart's source", () => {
+  const from = (...fields: string[]): string => `role: single\naddons:\n${addon("name: a", ...fields)}`;
+  const login = "user: u, password: p";
+  const chart = "chart: oci://r.example/a";
+  const registry = (fields: string): string => `registries: [{host: r.example, ${fields}}]\n`;
+  const ignored = "no-effect addons[0].chart";
+  testRuleCases([
+    ...["index.yaml", "a-1.0.0.tgz"].map(
+      (file) =>
+        [
+          `warns about a repository URL that ends in ${file}`,
+          from("chart: r/a", `repository: {name: r, url: 'https://r.example/${file}'}`),
+          "unusable addons[0].repository.url",
+        ] as const,
+    ),
+    ["warns about a login that only containerd has", from(chart) + registry(login), ignored],
+    ["warns about a mirror that only containerd has", from(chart) + registry("mirrors: [https://m.example]"), ignored],
+    [
+      "accepts a login for both",
+      from(chart, `repository: {name: r, url: oci://r.example, ${login}}`) + registry(login),
+    ],
+    ["accepts a login for another host", from("chart: oci://s.example/a") + registry(login)],
+  ]);
+
+  test("warns about a CA that only containerd has", async () => {
+    const ca = JSON.stringify((await createTestCa()).cert);
+    const check = (more: string) => parseDocument(from(chart) + registry(`ca: ${ca}`) + more, { nowMs: Date.now() });
+    expect(check("").findings).toMatchObject([{ hint: expect.stringContaining("trust.certificates") }]);
+    expect(check(`trust: {certificates: [${ca}]}`).findings).toEqual([]);
+  });
 });

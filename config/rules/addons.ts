@@ -1,6 +1,6 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import type { DocumentFieldPath } from "../path.ts";
+import { type DocumentFieldPath, getValueAtPath } from "../path.ts";
 import { isStringInYaml11 } from "../yaml11.ts";
 import { checkFreeFormMap } from "./free.ts";
 import {
@@ -11,6 +11,7 @@ import {
   type ValidationRuleContext,
 } from "./rule.ts";
 import { isChartFilePath } from "../chart-files.ts";
+import { parseOciChart } from "../chart-reference.ts";
 import { addonValidationMessages } from "../messages/addons.ts";
 
 export function validateAddonsConfig(context: ValidationRuleContext): void {
@@ -29,6 +30,27 @@ export function validateAddonsConfig(context: ValidationRuleContext): void {
   }
   checkRepositoryLogins(context);
   checkUnusedLogins(context);
+  checkContainerdOnlySettings(context);
+}
+
+/** Warns about an OCI chart whose registry has settings in `registries` alone, which only containerd reads. */
+function checkContainerdOnlySettings(context: ValidationRuleContext): void {
+  const { addons = [], registries = [], k0s } = context.draft;
+  const isPatched = getValueAtPath(k0s?.patch, ["spec", "extensions", "helm", "repositories"]) !== undefined;
+  const urlsWithLogin = new Set(addons.map((addon) => addon?.repository?.user && addon.repository.url));
+  for (const [index, { chart = "" }] of definedEntriesWithIndex(addons)) {
+    const host = parseOciChart(chart)?.host;
+    if (host === undefined) continue;
+    const names = [host.toLowerCase(), ...(host === "registry-1.docker.io" ? ["docker.io"] : [])];
+    const { user, ca, mirrors = [] } = registries.find((each) => names.includes(each?.host?.toLowerCase() ?? "")) ?? {};
+    const path = ["addons", index, "chart"];
+    if (mirrors.length > 0) context.report(path, addonValidationMessages.containerdMirrors(host));
+    if (isPatched) continue;
+    if (user !== undefined && !urlsWithLogin.has(`oci://${host}`))
+      context.report(path, addonValidationMessages.containerdLogin(host));
+    if (ca !== undefined && !context.given(["trust", "certificates"]))
+      context.report(path, addonValidationMessages.containerdCa());
+  }
 }
 
 /** Warns about a login that misses its OCI chart. k0s compares the host and port exactly as they are written. */
@@ -81,6 +103,8 @@ export function validateHelmRepositories(context: ValidationRuleContext): void {
     if (!context.isValidAt(["addons", index, "repository"])) isComplete = false;
     if (repository?.name === undefined) continue;
     const { name, url } = repository;
+    if (/(?:\/index\.ya?ml|\.tgz)\/?(?:\?|$)/.test(url ?? ""))
+      context.report(["addons", index, "repository", "url"], addonValidationMessages.repositoryFile());
     const known = urls.get(name);
     if (known !== undefined && url !== undefined && known !== url) {
       context.report(["addons", index, "repository", "url"], crossFieldValidationMessages.repositoryTwice(name));

@@ -12,8 +12,8 @@ import { validateJoinConfig } from "./join.ts";
 import { checkK0sPatch } from "./k0s.ts";
 import { checkKubeletDataEncrypted } from "./kubelet-directory.ts";
 import { checkKubernetesVersion } from "./kubernetes.ts";
-import { checkLinkLocalServers } from "./link-local.ts";
 import { validateLinksConfig } from "./links.ts";
+import { checkServerAddresses, checkWildcardPaths } from "./locations.ts";
 import { validateLuksConfig } from "./luks.ts";
 import { validateManifests } from "./manifests.ts";
 import { validateMountPoints } from "./mounts.ts";
@@ -73,7 +73,8 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   validateLinksConfig,
   validateBridges,
   checkNetworkKernelArgs,
-  checkLinkLocalServers,
+  checkServerAddresses,
+  checkWildcardPaths,
   validateWireguardConfig,
   validateWireguardAllowedIps,
   validateFirewallConfig,

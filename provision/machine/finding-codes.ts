@@ -335,7 +335,7 @@ export const PLANNING_FINDING_CODES = {
     hint: "enable ha, point cluster.endpoint at a load balancer, or enable node-local load balancing in k0s.patch",
   },
   "chart-version": {
-    meaning: "an add-on has no exact version, so k0s upgrades it every time k0s starts",
+    meaning: "an add-on has no usable exact version, so k0s upgrades it at every start or cannot install it",
     hint: "set the chart's full version, such as 1.2.3",
   },
   "chart-not-text": {

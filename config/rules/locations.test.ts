@@ -25,3 +25,21 @@ testRuleCases([
   ],
   ["refuses a DNS server with an interface", 'role: single\ndns: {servers: ["fe80::1%eno1"]}', "value dns.servers[0]"],
 ]);
+
+const BACKUP = "enabled: true, recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]";
+const toBucket = (endpoint: string, directory: string): string =>
+  `backup: {${BACKUP}, volumes: {directories: ["${directory}"]},
+    s3: {endpoint: "${endpoint}", bucket: shop, accessKeyId: a, secretAccessKey: b}}`;
+
+testRuleCases([
+  ...[
+    ["backup.s3.endpoint", toBucket("http://s3.data.svc.cluster.local:9000", "/srv/a")],
+    ["logs.upload", 'logs: {upload: "https://journal.logs.svc"}'],
+    ["registries[0].mirrors[0]", 'registries: [{host: docker.io, mirrors: ["https://cache.default.svc:5000"]}]'],
+    ["addons[0].chart", 'addons: [{name: a, chart: "oci://harbor.harbor.svc/a"}]'],
+    ["time.servers[0]", "time: {servers: [ntp.default.svc.cluster.local]}"],
+    ["backup.volumes.directories[0]", toBucket("https://s3.example.net", "/srv/www/*")],
+    ["api.operatorCAFrom.file", 'api: {operatorCAFrom: {file: "/etc/ca/*.pem"}}'],
+  ].map(([path, block]): RuleCase => [`warns about an unusable ${path}`, `role: single\n${block}`, `unusable ${path}`]),
+  ["accepts svc in a public name", `role: single\n${toBucket("https://s3.eu.svc.example.net", "/srv/a")}`],
+]);
