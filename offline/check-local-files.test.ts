@@ -35,6 +35,34 @@ test.each([
   });
 });
 
+const withMetadata = (text: string) => ({ "web/Chart.yaml": `apiVersion: v2\nname: web\nversion: 1.0.0\n${text}` });
+const NEEDS_SHOP = withMetadata("dependencies: [{name: shop}, {name: shop, alias: second}]");
+const VALID = /^\S+ valid: /;
+
+test.each([
+  ["a missing dependency", NEEDS_SHOP, 1, /:3:12: error: .* lacks its dependency "shop"/],
+  ["a packed dependency of any file name", { ...NEEDS_SHOP, "web/charts/x.tgz": bytes }, 0, VALID],
+  ["an unpacked dependency", { ...NEEDS_SHOP, "web/charts/shop/Chart.yaml": "name: shop\nversion: 1.0.0" }, 0, VALID],
+  ["a dependency in requirements.yaml", { "web/requirements.yaml": "dependencies: [{name: db}]" }, 1, /lacks .*"db"/],
+  ["macOS metadata", { "._web": "\0" }, 1, /macOS/],
+  ["macOS metadata among the templates", { "web/templates/._all.yaml": "\0" }, 1, /macOS/],
+  ["macOS metadata that Helm ignores", { "web/._values.yaml": "\0" }, 0, VALID],
+  ["a file outside its directory", { README: "" }, 1, /"README" outside/],
+  ["a file that is too large", { "web/big": new Uint8Array(6 * 2 ** 20) }, 1, /too large for Helm/],
+  ["the type library", withMetadata("type: library"), 1, /library chart/],
+  ["an old kubeVersion", withMetadata('kubeVersion: ">= 1.19-0, < 1.25-0"'), 0, /warning: .* requires Kubernetes/],
+  ["a matching kubeVersion", withMetadata('kubeVersion: ">=1.25.0-0"'), 0, VALID],
+  ["a kubeVersion that only Helm can read", withMetadata('kubeVersion: "!=1.20.0"'), 0, VALID],
+  ["deep nesting", withMetadata(`a: ${"[".repeat(400_000)}`), 1, /Chart.yaml.* deep/],
+  ["a Chart.yaml that is too large", withMetadata("#".repeat(2 ** 20)), 1, /Chart.yaml.* 1 MiB/],
+  ["a YAML directive", { "web/Chart.yaml": "%YAML 1.1\n---\nname: web\nversion: 1.0.0" }, 0, VALID],
+])("validate checks a chart file with %s", async (_, files, status, output) => {
+  const chart = await packTestChart("web", "", "1.0.0", files);
+  writeFileSync(join(directory, "web.tgz"), chart.bytes);
+  const checked = await validate({ addons: [chart.addon], role: "single" });
+  expect(checked).toEqual({ status, out: expect.stringMatching(output) });
+});
+
 test("validate checks the charts and secrets next to a cluster file", async () => {
   mkdirSync(join(directory, "secrets"));
   writeFileSync(join(directory, "secrets/pull"), "\0GITCRYPT\0HIDDEN");

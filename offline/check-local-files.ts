@@ -55,9 +55,10 @@ async function checkCharts(
   const { readChartFiles } = await import("./read-chart-files.ts");
   const read = await readChartFiles(files, [...charts.values()], directory);
   if (!read.ok) return [[read.error.chart.path, problem("value", read.error.reason, read.error.hint)]];
-  return read.value
-    .filter(({ text }) => text === undefined)
-    .map(({ path }) => [path, addonValidationMessages.chartFileMissing(path)]);
+  return read.value.flatMap(({ path, text, warning }): readonly FileProblem[] => {
+    const found = text === undefined ? addonValidationMessages.chartFileMissing(path) : warning;
+    return found === undefined ? [] : [[path, found]];
+  });
 }
 
 /** A secret that is not there is no problem, because it may come from `--secret` or be on the node. */

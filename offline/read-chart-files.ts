@@ -1,22 +1,20 @@
 /** Reads the chart files that a document names, and checks them against it. */
 import { join } from "node:path";
-import { createGunzip } from "node:zlib";
-import { parse } from "yaml";
+import { satisfies, validRange } from "semver";
 import { type ChartFileRef, MAX_CHART_FILES_BYTES, encodeChartFile } from "../config/chart-files.ts";
-import { MISSING_CHART_FILE_HINT } from "../config/messages/addons.ts";
-import { getValueAtPath } from "../config/path.ts";
-import { collectStream, pipeThroughZlib, streamFromChunks } from "../lib/archive/stream.ts";
-import { readTar } from "../lib/archive/tar-stream.ts";
+import { addonValidationMessages, MISSING_CHART_FILE_HINT } from "../config/messages/addons.ts";
+import type { ValidationProblem } from "../config/messages/codes.ts";
+import { k0sVersionLock } from "../k0s/lock.ts";
 import type { Files } from "../lib/core/ports.ts";
 import { type Result, err, ok } from "../lib/core/result.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
+import { type ChartMetadata, inspectChart } from "./inspect-chart.ts";
 
 export interface LocalChartFile extends ChartFileRef {
   /** The content in base64. Absent if this computer lacks the file, which matters only if the node lacks it too. */
   readonly text?: string;
+  readonly warning?: ValidationProblem | undefined;
 }
-
-const MAX_CHART_YAML_BYTES = 1024 * 1024;
 
 export interface ChartFileFailure {
   readonly chart: ChartFileRef;
@@ -45,20 +43,22 @@ export async function readChartFiles(
     if (read.ok) {
       const checked = await checkChartFile(chart, read.value);
       if (!checked.ok) return checked;
-      found.push({ ...chart, text: encodeChartFile(read.value)[1] });
+      found.push({ ...chart, text: encodeChartFile(read.value)[1], warning: checkKubeVersion(checked.value) });
     } else if (read.error.code === "ENOENT") found.push(chart);
     else return refuse(chart, `failed to read ${chart.path} (${read.error.code})`, MISSING_CHART_FILE_HINT);
   }
   return ok(found);
 }
 
-async function checkChartFile(chart: ChartFileRef, bytes: Uint8Array): Promise<Result<void, ChartFileFailure>> {
-  const version = await readChartVersion(bytes);
-  if (version === undefined)
-    return refuse(chart, `${chart.path} is not a complete Helm chart`, "create it with `helm pull` or `helm package`");
-  const actual = { version, sha256: sha256Of(bytes) };
+async function checkChartFile(
+  chart: ChartFileRef,
+  bytes: Uint8Array,
+): Promise<Result<ChartMetadata, ChartFileFailure>> {
+  const metadata = await inspectChart(bytes);
+  if (!metadata.ok) return refuse(chart, `${chart.path} ${metadata.error.reason}`, metadata.error.hint);
+  const actual = { version: metadata.value.version, sha256: sha256Of(bytes) };
   const differing = (["version", "sha256"] as const).filter((key) => actual[key] !== chart[key]);
-  if (differing.length === 0) return ok(undefined);
+  if (differing.length === 0) return metadata;
   return refuse(
     chart,
     `${chart.path} does not match the add-on's ${differing.join(" and ")}`,
@@ -66,19 +66,10 @@ async function checkChartFile(chart: ChartFileRef, bytes: Uint8Array): Promise<R
   );
 }
 
-/** Returns the version in the archive's Chart.yaml, or undefined if there is none or the archive is damaged. */
-async function readChartVersion(bytes: Uint8Array): Promise<string | undefined> {
-  let version: unknown;
-  try {
-    for await (const { name, sizeBytes, content } of readTar(
-      pipeThroughZlib(streamFromChunks(bytes), createGunzip()),
-    )) {
-      if (!/^[^/]+\/Chart\.yaml$/.test(name) || sizeBytes > MAX_CHART_YAML_BYTES) continue;
-      const text = (await collectStream(content)).toString();
-      version = getValueAtPath(parse(text, { schema: "failsafe", logLevel: "error" }), ["version"]);
-    }
-  } catch {
-    return undefined;
-  }
-  return typeof version === "string" && /^[\w.+-]+$/.test(version) ? version : undefined;
+/** This is only a warning, because the nodes may run another version than this release's default. */
+function checkKubeVersion({ kubeVersion = "" }: ChartMetadata): ValidationProblem | undefined {
+  // Helm also allows commas, and -0 after a partial version. A range that is still unreadable is left to Helm.
+  const range = validRange(kubeVersion.replace(/,|-0\b/g, " "));
+  const isExcluded = range !== null && !satisfies(k0sVersionLock.default, range);
+  return isExcluded ? addonValidationMessages.otherKubernetes(kubeVersion) : undefined;
 }

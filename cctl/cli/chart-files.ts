@@ -10,11 +10,14 @@ const refuse = ({ field }: ChartFileRef, reason: string, hint: string): Result<n
   fail("charts", `${field}: ${reason}; nothing was sent`, { hint });
 
 export async function readLocalChartFiles(
-  { files }: Pick<CctlContext, "files">,
+  { files, io }: Pick<CctlContext, "files" | "io">,
   charts: readonly ChartFileRef[],
   directory?: string,
 ): Promise<Result<readonly LocalChartFile[], AppError>> {
   const read = await readChartFiles(files, charts, directory);
+  for (const { field, warning } of read.ok ? read.value : []) {
+    if (warning !== undefined) io.err(`cctl: warning: ${field}: ${warning.message}\n  hint: ${warning.hint}\n`);
+  }
   return read.ok ? read : refuse(read.error.chart, read.error.reason, read.error.hint);
 }
 

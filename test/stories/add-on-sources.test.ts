@@ -128,6 +128,15 @@ describe("a chart file", () => {
     expect(k0sConfigOf("n1")).not.toContain("shop");
   });
 
+  test("gets a warning in a dry run if it excludes this release's Kubernetes", async () => {
+    const files = { "shop/Chart.yaml": "name: shop\nversion: 1.0.0\nkubeVersion: <1.20.0" };
+    const { addon, bytes } = await packTestChart("shop", "", "1.0.0", files);
+    site.operator.put("/site/shop.tgz", bytes);
+    writeDocument(addon);
+    const { err } = await site.cctl(`${APPLY} --dry-run`);
+    expect(err).toContain('warning: addons[shop]: the chart requires Kubernetes "<1.20.0"');
+  });
+
   test("must be on the node, with the right content, before the node accepts a document that names it", async () => {
     const { pathOnNode } = await writeChart("a");
     await succeed(APPLY);

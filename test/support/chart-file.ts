@@ -11,15 +11,17 @@ export interface TestChartFile {
   readonly addon: Readonly<Record<"name" | "chart" | "version" | "sha256", string>>;
 }
 
-/** Packs a chart with one template. */
+/** Packs a chart with one template. `files` adds or replaces entries of the archive. */
 export async function packTestChart(
   name: string,
   template: string | Uint8Array,
   version = "1.0.0",
+  files: Readonly<Record<string, string | Uint8Array>> = {},
 ): Promise<TestChartFile> {
   const archive = new Bun.Archive({
     [`${name}/Chart.yaml`]: `apiVersion: v2\nname: ${name}\nversion: ${version}\n`,
     [`${name}/templates/all.yaml`]: template,
+    ...files,
   });
   const bytes = gzipSync(await archive.bytes());
   const sha256 = sha256Of(bytes);

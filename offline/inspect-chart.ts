@@ -1,0 +1,95 @@
+/** Reads a chart archive, and finds the faults for which Helm refuses it on every cluster. */
+import { createGunzip } from "node:zlib";
+import { quoteUserText } from "../config/messages/codes.ts";
+import { getValueAtPath } from "../config/path.ts";
+import { type DecodedYaml, decodeYamlDocument } from "../config/yaml.ts";
+import { collectStream, pipeThroughZlib, streamFromChunks } from "../lib/archive/stream.ts";
+import { readTar } from "../lib/archive/tar-stream.ts";
+import { TAR_TYPE_FILE } from "../lib/archive/tar.ts";
+import { type Result, err, ok } from "../lib/core/result.ts";
+
+export interface ChartMetadata {
+  readonly version: string;
+  readonly kubeVersion: string | undefined;
+}
+
+export interface ChartFault {
+  /** The rest of a sentence whose subject is the file. */
+  readonly reason: string;
+  readonly hint: string;
+}
+
+interface ChartContents {
+  /** Chart.yaml, and the requirements.yaml in which older charts list their dependencies. */
+  readonly texts: ReadonlyMap<string, string>;
+  /** The names of the archives and directories in charts/. */
+  readonly subcharts: ReadonlySet<string>;
+}
+
+/** Helm's limits for an unpacked chart. */
+const MAX_FILE_BYTES = 5 * 2 ** 20;
+const MAX_TOTAL_BYTES = 100 * 2 ** 20;
+
+const INCOMPLETE = "is not a complete Helm chart";
+
+const refuse = (reason: string, hint = "create it with `helm pull` or `helm package`"): Result<never, ChartFault> =>
+  err({ reason, hint });
+
+export async function inspectChart(bytes: Uint8Array): Promise<Result<ChartMetadata, ChartFault>> {
+  const contents = await readContents(bytes).catch(() => refuse(INCOMPLETE));
+  if (!contents.ok) return contents;
+  const { texts, subcharts } = contents.value;
+  const { root, places, problems } = decodeMetadata(texts.get("Chart.yaml"));
+  const unreadable = root === undefined ? problems.find(({ code }) => code === "not-yaml") : undefined;
+  if (unreadable !== undefined && texts.has("Chart.yaml"))
+    return refuse(`has an invalid Chart.yaml: ${unreadable.message}`, "correct it, and run `helm package` again");
+  const version = places.get("version")?.source ?? "";
+  if (root === undefined || !/^[\w.+-]+$/.test(version)) return refuse(INCOMPLETE);
+  if (root["type"] === "library")
+    return refuse("is a library chart, which Helm cannot install", "use an application chart that depends on it");
+  const dependencies = decodeMetadata(texts.get("requirements.yaml")).root?.["dependencies"] ?? root["dependencies"];
+  const missing = findMissingDependency(dependencies, subcharts);
+  if (missing !== undefined)
+    return refuse(
+      `lacks its dependency ${quoteUserText(missing)}`,
+      "create it with `helm package --dependency-update`",
+    );
+  return ok({ version, kubeVersion: places.get("kubeVersion")?.source });
+}
+
+/** Applies a document's limits on size, depth and aliases. Unlike a document, the file may name its YAML version. */
+const decodeMetadata = (text = ""): DecodedYaml =>
+  decodeYamlDocument(text.replace(/^%YAML .*/m, ""), ["version", "dependencies"]);
+
+/** Throws if the archive is damaged. */
+async function readContents(bytes: Uint8Array): Promise<Result<ChartContents, ChartFault>> {
+  const texts = new Map<string, string>();
+  const subcharts = new Set<string>();
+  const entries = readTar(pipeThroughZlib(streamFromChunks(bytes), createGunzip()));
+  for await (const { name, type, offset, sizeBytes, content } of entries) {
+    if (sizeBytes > MAX_FILE_BYTES || offset + sizeBytes > MAX_TOTAL_BYTES) {
+      return refuse(
+        `is too large for Helm at ${quoteUserText(name)}: a file may have 5 MiB, and all files 100 MiB`,
+        "list large files in .helmignore, and run `helm package` again",
+      );
+    }
+    if (type !== TAR_TYPE_FILE) continue;
+    if (/^\._[^/]*$|^[^/]+\/templates\/(?:.*\/)?\._[^/]*\.ya?ml$/.test(name))
+      return refuse(`contains ${quoteUserText(name)}, which tar on macOS adds and Helm refuses`);
+    const path = name.split(/[/\\]/).slice(1).join("/");
+    if (path === "") return refuse(`contains ${quoteUserText(name)} outside the chart's directory`);
+    if (path === "Chart.yaml" || path === "requirements.yaml")
+      texts.set(path, (await collectStream(content)).toString());
+    const [, subchart] = /^charts\/([^._/][^/]*)(?:\.tgz|\/Chart\.yaml)$/.exec(path) ?? [];
+    if (subchart !== undefined) subcharts.add(subchart);
+  }
+  return ok({ texts, subcharts });
+}
+
+/** Helm goes by the name inside each subchart, so file names count only when there are too few subcharts anyway. */
+function findMissingDependency(dependencies: unknown, subcharts: ReadonlySet<string>): string | undefined {
+  const listed = [dependencies].flat().map((dependency) => getValueAtPath(dependency, ["name"]));
+  const names = new Set(listed.filter((name) => typeof name === "string"));
+  const present = new Set([...subcharts].map((subchart) => subchart.replace(/-v?\d+\.\d.*/, "")));
+  return subcharts.size < names.size ? [...names].find((name) => !present.has(name)) : undefined;
+}
