@@ -14,6 +14,7 @@ import type { HardwareReport } from "./hardware.ts";
 import type { ImagesAnswer, OfferImagesBody, PushAnswer } from "./images.ts";
 import type * as kubeconfigs from "./kubeconfigs.ts";
 import type { MediaProofAnswer, MediaProofBody } from "./media.ts";
+import type { NetworkAnswer, StaticAddressAnswer, StaticAddressBody } from "./network.ts";
 import type { DeleteDataBody, FreedSpaceAnswer, SpaceUsageAnswer } from "./space.ts";
 import type {
   PrepareRestoreAnswer,
@@ -70,6 +71,9 @@ export interface ApiRoutes {
   getMetrics: { route: "GET /metrics"; text: string };
   getTime: { route: "GET /v1/time"; 200: wire.TimeAnswer };
   setTime: { route: "POST /v1/time"; body: wire.TimeBody; 200: wire.TimeAnswer };
+  getNetwork: { route: "GET /v1/network"; 200: NetworkAnswer };
+  setConsoleAddress: { route: "PUT /v1/network/address"; body: StaticAddressBody; 200: StaticAddressAnswer };
+  removeConsoleAddress: { route: "DELETE /v1/network/address"; 200: StaticAddressAnswer };
   openApiPort: { route: "POST /v1/firewall/open-api-port"; 200: wire.OpenApiPortAnswer };
 
   getConfig: { route: "GET /v1/config"; 200: wire.ConfigAnswer };

@@ -17,6 +17,10 @@ export const NETWORKD_DIRECTORY = "/etc/systemd/network";
  * (80-).
  */
 export const NETWORKD_FILE_PREFIX = "40-corium-";
+/** The files for an address that was set at the console. They yield to the document's, and beat a seed's (60-). */
+export const CONSOLE_LINK_FILE_PREFIX = "55-corium-console-";
+/** The console's VLAN is named like `console.7`. */
+export const CONSOLE_VLAN_PREFIX = "console.";
 /**
  * The interface group of the document's bridges. It tells them from a CNI's bridges, which do not lead to the site's
  * network. The number is arbitrary, but nodes have it in their files.

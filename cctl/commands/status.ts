@@ -19,9 +19,10 @@ import {
 import { formatClusterStatus } from "../output/cluster-status.ts";
 import { warnIfRecoveryKeyNotStored } from "./encryption/check-stored-key.ts";
 import { showHardwareReport } from "./hardware.ts";
+import { showNetworkReport } from "./network.ts";
 
 const watchIntervalMs = 2_000;
-const ONE_NODE_VIEWS = ["hardware", "document"] as const;
+const ONE_NODE_VIEWS = ["hardware", "network", "document"] as const;
 
 export const statusCommand: CctlCommand = {
   words: ["status"],
@@ -33,6 +34,7 @@ export const statusCommand: CctlCommand = {
     { name: "check", help: "Exit 5 unless all nodes are healthy, in-sync, consistent and as in the file" },
     { name: "watch", short: "w", help: "Refresh every 2 seconds" },
     { name: "hardware", help: "Show one node's hardware, and missing drivers and firmware" },
+    { name: "network", help: "Show one node's interfaces, and check its gateway, DNS, time and endpoint" },
     { name: "document", help: "Print one node's running document, with its secrets hidden" },
   ],
   async run(given, args) {
@@ -50,11 +52,16 @@ async function showOneNodeView(
   args: ParsedArguments,
   view: (typeof ONE_NODE_VIEWS)[number],
 ): Promise<Result<number, AppError>> {
-  const hint = view === "hardware" ? "run `cctl status NODE --hardware`" : "run `cctl status NODE --document`";
+  const hint = {
+    hardware: "run `cctl status NODE --hardware`",
+    network: "run `cctl status NODE --network`",
+    document: "run `cctl status NODE --document`",
+  }[view];
   const conflict = ["file", "check", "watch", ...ONE_NODE_VIEWS].find((name) => name !== view && args.flags.has(name));
   if (conflict !== undefined) return fail("usage", `--${view} cannot be combined with --${conflict}`, { hint });
   if (args.positionals.length !== 1) return fail("usage", `--${view} needs exactly one node`, { hint });
   if (view === "hardware") return showHardwareReport(context, args);
+  if (view === "network") return showNetworkReport(context, args);
   // The document parser is imported on demand, because loading it takes longer than a plain status.
   return (await import("./running-document.ts")).showRunningDocument(context, args);
 }

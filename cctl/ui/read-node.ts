@@ -19,7 +19,7 @@ import type { UiLogFeedLine, LogFeedRequest, PageSection, NodeViewName } from ".
 import { feedLineForConnectionChange, feedLineFromEvent, feedLineFromLog } from "./views/feed.ts";
 import { uiStyledLine } from "./views/lines.ts";
 import type { CachedNodeStatus } from "./views/snapshot.ts";
-import { buildNetworkTabSections } from "./views/network.ts";
+import { buildInterfaceSections, buildNetworkTabSections } from "./views/network.ts";
 import {
   buildConfigurationTabSections,
   buildDiskTabSections,
@@ -64,8 +64,10 @@ export async function fetchNodeTabSections(
       return ok(buildStatusTabSections(status.value, seen.selector));
     case "storage":
       return ok(buildStorageTabSections(status.value));
-    case "network":
-      return ok(buildNetworkTabSections(status.value, all));
+    case "network": {
+      const network = await fetchAndMap(client, "/v1/network?check=true", (answer) => answer);
+      return ok([...buildInterfaceSections(network), ...buildNetworkTabSections(status.value, all)]);
+    }
     case "configuration":
       if (status.value.config.state === "in-sync")
         return ok(buildConfigurationTabSections({ state: "in-sync", reasons: [] }));

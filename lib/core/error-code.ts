@@ -75,6 +75,7 @@ type ListedCode =
   | "compatible"
   | "confirm"
   | "conflict"
+  | "console-only"
   | "containerd"
   | "content-type"
   | "controllers"

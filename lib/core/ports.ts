@@ -281,10 +281,18 @@ export interface Host {
   readonly files: Files;
   readonly large: RandomAccessFileIo;
   readonly http: HttpClient;
+  readonly probeDns: DnsProbe;
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly systemd: Systemd;
 }
+
+/** Returns true if the DNS server at this IP address responds to a query, even with an error. */
+export type DnsProbe = (query: {
+  readonly server: string;
+  readonly port?: number;
+  readonly timeoutMs: number;
+}) => Promise<boolean>;
 
 /**
  * Calls `onChange` soon after any of the paths, or one of their parent directories, is written, replaced, removed or

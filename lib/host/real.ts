@@ -1,5 +1,6 @@
 import type { Host } from "../core/ports.ts";
 import { realClock } from "./clock.ts";
+import { realDnsProbe } from "./dns.ts";
 import { createRealExec } from "./exec.ts";
 import { type RealFilesOptions, createRealFiles } from "./files.ts";
 import { realHttp } from "./http.ts";
@@ -23,6 +24,7 @@ export function createRealHost(options: RealHostOptions = {}): Host {
     files,
     large: realLargeFiles,
     http: realHttp,
+    probeDns: realDnsProbe,
     clock: realClock,
     random: realRandom,
     systemd: createRealSystemd(exec, files),

@@ -14,7 +14,13 @@ import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { findOwnAddressOnLink } from "../machine/addresses.ts";
 import { findStaleConfigArtifacts } from "./earlier/remove.ts";
-import { findDefaultRoute, listGlobalAddresses, isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
+import {
+  findDefaultRoute,
+  listGlobalAddresses,
+  listUplinks,
+  isPhysicalNic,
+  type NetworkLink,
+} from "../machine/facts.ts";
 import { readNetwork } from "../network/read.ts";
 import { applyConfigPartFiles } from "../parts/change.ts";
 import { lintNetworkInterfaces } from "../network/lint.ts";
@@ -298,7 +304,7 @@ async function findBootNetworkProblems(host: Host, needsGateway: boolean): Promi
   const network = await readNetwork(host);
   if (!network.ok) return [network.error.message];
   const { links, routes } = network.value;
-  if (!links.some((link) => isPhysicalNic(link) && link.hasCarrier && listGlobalAddresses(link).length > 0))
+  if (!listUplinks({}, { links }).some((link) => link.hasCarrier && listGlobalAddresses(link).length > 0))
     return ["an address"];
   if (!needsGateway) return [];
   const { device = "", gateway } = findDefaultRoute(routes) ?? {};

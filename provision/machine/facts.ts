@@ -7,7 +7,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { isInAnyRange } from "../../config/ip.ts";
 import { isContainerNicName } from "../../lib/core/hardware.ts";
-import { UPLINK_BRIDGE_GROUP } from "../../render/network.ts";
+import { CONSOLE_VLAN_PREFIX, UPLINK_BRIDGE_GROUP } from "../../render/network.ts";
 
 /** The link group that 79-corium-bmc.network gives to the USB interface of a known BMC. */
 export const BMC_LINK_GROUP = 7444;
@@ -201,12 +201,18 @@ export const isPhysicalNic = (link: NetworkLink): boolean => !link.isLoopback &&
 export const isVirtualUplink = ({ kind, isUplinkBridge }: NetworkLink): boolean =>
   kind === "bond" || kind === "vlan" || isUplinkBridge === true;
 
-/** Lists the links to the site's network: the physical NICs, and the document's bonds, VLANs and bridges. */
+export const isConsoleVlan = ({ kind, name }: NetworkLink): boolean =>
+  kind === "vlan" && name.startsWith(CONSOLE_VLAN_PREFIX);
+
+/** Lists the links to the site's network: the physical NICs, the console's VLAN, and the document's bonds, VLANs and bridges. */
 export const listUplinks = (
   document: Pick<Document, "links">,
   { links }: Pick<NetworkState, "links">,
 ): readonly NetworkLink[] =>
-  links.filter((link) => isPhysicalNic(link) || document.links?.some(({ name }) => name === link.name) === true);
+  links.filter(
+    (link) =>
+      isPhysicalNic(link) || isConsoleVlan(link) || document.links?.some(({ name }) => name === link.name) === true,
+  );
 
 /** networkd gives every lease global scope, also one that leads only to the machine's own BMC. */
 export const isBmcAddress = (link: NetworkLink, { address, isDynamic }: LinkAddress): boolean =>

@@ -9,7 +9,13 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { isVirtualUplink } from "../machine/facts.ts";
 import { readNetwork } from "./read.ts";
-import { findLinkById, listUnmetLinkConditions, parseDesiredLinkState, type DesiredLinkState } from "./parse.ts";
+import {
+  findConsoleVlanOn,
+  findLinkById,
+  listUnmetLinkConditions,
+  parseDesiredLinkState,
+  type DesiredLinkState,
+} from "./parse.ts";
 import {
   RESOLVED_CONFIG_FILE,
   NETWORKD_FILE_PREFIX,
@@ -50,7 +56,8 @@ export const networkLinkChangeHooks: FileChangeHooks = {
       const started = await host.systemd.start(NETWORKD);
       if (!started.ok) return started;
     }
-    const deleted = await deleteDevices(host, files);
+    const replaced = await deleteReplacedConsoleVlan(host, files);
+    const deleted = replaced.ok ? await deleteDevices(host, files) : replaced;
     const reloaded = deleted.ok ? await runCommand(host, ["systemctl", "reload", NETWORKD]) : deleted;
     if (!reloaded.ok) return reloaded;
     await host.clock.sleep(SETTLE_MS);
@@ -81,13 +88,28 @@ async function deleteDevices(host: Host, files: readonly ChangedFile[]): Promise
     const link = findLinkById(network.value, name);
     // A bridge that networkd has only just created is not marked as an uplink yet.
     if (link === undefined || !(isVirtualUplink(link) || link.kind === "bridge")) continue;
-    const deleted = await runCommand(host, ["ip", "link", "delete", "dev", name]);
+    const deleted = await deleteLink(host, name);
     if (!deleted.ok) return deleted;
-    // If the reload arrives before the kernel's notification of the deletion, networkd still sees the old device and
-    // creates no new one.
-    await host.clock.sleep(SETTLE_MS);
   }
   return ok(undefined);
+}
+
+/** When the document takes an interface over, the console's VLAN on it would keep its address and block its VLAN ID. */
+async function deleteReplacedConsoleVlan(host: Host, files: readonly ChangedFile[]): Promise<Result<void, AppError>> {
+  const ids = files.flatMap(({ next }) => (next === undefined ? [] : parseDesiredLinkState(next).id));
+  if (ids.length === 0) return ok(undefined);
+  const network = await readNetwork(host);
+  if (!network.ok) return network;
+  const vlan = findConsoleVlanOn(network.value, ids);
+  return vlan === undefined ? ok(undefined) : deleteLink(host, vlan.name);
+}
+
+export async function deleteLink(host: Host, name: string): Promise<Result<void, AppError>> {
+  const deleted = await runCommand(host, ["ip", "link", "delete", "dev", name]);
+  // If a reload arrives before the kernel's notification of the deletion, networkd still sees the old device and
+  // creates no new one.
+  if (deleted.ok) await host.clock.sleep(SETTLE_MS);
+  return deleted;
 }
 
 export async function readUnmetLinkConditions(

@@ -11,7 +11,7 @@ import {
   type NetworkState,
 } from "../machine/facts.ts";
 import type { PlanningFindingCode } from "../machine/finding-codes.ts";
-import { findLinkById, linkMatchesId } from "./parse.ts";
+import { findConsoleVlanOn, findLinkById, linkMatchesId } from "./parse.ts";
 import { getLinkId, listLinkMembers } from "../../render/network.ts";
 import { findLinkEntry, findPreferredDhcpLink, keepsLease, type LinksChange } from "./leases.ts";
 
@@ -136,6 +136,15 @@ export function lintNodeAddressesKept(change: LinksChange): readonly Finding[] {
 
 /** An address that no entry lists survives if its link is not reconfigured, or if it is a lease that is kept. */
 function keepsUndeclaredAddress(change: LinksChange, link: NetworkLink, address: string): boolean {
+  const { links = [] } = change.proposal;
+  if (
+    link ===
+    findConsoleVlanOn(
+      change.network,
+      links.flatMap((entry) => interfaceIdsOf(entry, links)),
+    )
+  )
+    return false;
   if ([change.running, change.proposal].every((document) => findLinkEntry(document, link) === undefined)) return true;
   const isLease = link.addresses.some((own) => own.isDynamic && isSameIpAddress(own.address, address));
   return isLease && keepsLease(change, link, getIpFamily(address));

@@ -4,7 +4,7 @@
  */
 import { DEFAULT_ROUTE_METRIC } from "../../config/schema/links.ts";
 import { isSameIpAddress } from "../../config/ip.ts";
-import { isPhysicalNic, type NetworkLink, type NetworkState } from "../machine/facts.ts";
+import { isConsoleVlan, isPhysicalNic, type NetworkLink, type NetworkState } from "../machine/facts.ts";
 
 export interface DesiredLinkState {
   /** The link's name, or the permanent MAC address of a network interface. */
@@ -34,6 +34,16 @@ export const linkMatchesId = (link: NetworkLink, id: string): boolean =>
 
 export const findLinkById = ({ links }: Pick<NetworkState, "links">, id: string): NetworkLink | undefined =>
   links.find((link) => linkMatchesId(link, id));
+
+/** Returns the console's VLAN if it is on one of the given interfaces, whose MAC address it then has. */
+export const findConsoleVlanOn = (
+  network: Pick<NetworkState, "links">,
+  ids: readonly string[],
+): NetworkLink | undefined =>
+  network.links.find(
+    (link) =>
+      isConsoleVlan(link) && !ids.includes(link.name) && ids.some((id) => findLinkById(network, id)?.mac === link.mac),
+  );
 
 /** Describes what each required link is still missing. The list is empty when all of them are up. */
 export function listUnmetLinkConditions(wanted: readonly DesiredLinkState[], network: NetworkState): readonly string[] {

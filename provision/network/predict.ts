@@ -6,7 +6,7 @@ import type { Document, NetworkLinkSpec } from "../../config/document.ts";
 import { ETHERNET_MTU, DEFAULT_ROUTE_METRIC } from "../../config/schema/links.ts";
 import { getIpFamily } from "../../config/ip.ts";
 import type { NetworkLink, LinkAddress, NetworkState, NetworkRoute } from "../machine/facts.ts";
-import { findLinkById, linkMatchesId } from "./parse.ts";
+import { findConsoleVlanOn, findLinkById, linkMatchesId } from "./parse.ts";
 import { getLinkId, listLinkMembers } from "../../render/network.ts";
 
 const NEW_LINK_DEFAULTS = {
@@ -29,7 +29,12 @@ export function predictNetworkState(
   { links: entries = [] }: Pick<Document, "links">,
   network: NetworkState,
 ): NetworkState {
-  let { links, routes } = network;
+  const replaced = findConsoleVlanOn(
+    network,
+    entries.flatMap((entry) => [getLinkId(entry), ...listLinkMembers(entry)]),
+  );
+  let links = network.links.filter((link) => link !== replaced);
+  let routes = network.routes.filter(({ device }) => device !== replaced?.name);
   for (const entry of entries) {
     const name = getLinkId(entry);
     const newLink: NetworkLink = { ...NEW_LINK_DEFAULTS, name, mac: entry.macAddress ?? "", ...kindOf(entry) };

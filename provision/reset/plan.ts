@@ -34,6 +34,7 @@ export interface ResetInput {
   readonly volumes?: VolumesBeforeReset | undefined;
   readonly hasLinks?: boolean;
   readonly hasSeedLinks?: boolean;
+  readonly hasConsoleAddress?: boolean;
   /** The names of the volumes whose passphrase is stored in a file. */
   readonly passphraseVolumes: readonly string[];
   /** Present if the system partitions are encrypted, in which case the next boot formats them. */
@@ -122,6 +123,7 @@ export function planReset(input: ResetInput): ResetPlan {
       ...(input.hasLinks === true && !isClone
         ? ["the network links and their addresses, until the node gets a new document"]
         : []),
+      ...(input.hasConsoleAddress === true && !isClone ? ["the address that was set at the console"] : []),
       ...(input.hasSeedLinks === true && !isClone
         ? [`the addresses from the seed${isKeepingClaim ? "" : ", unless an attached seed has others"}`]
         : []),

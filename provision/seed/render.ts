@@ -6,7 +6,12 @@ import { getIpFamily } from "../../config/ip.ts";
 import { isMacAddress } from "../../config/names.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { NETWORKD_DIRECTORY, NETWORKD_FILE_PREFIX, renderNetworkdFiles } from "../../render/network.ts";
+import {
+  CONSOLE_LINK_FILE_PREFIX,
+  NETWORKD_DIRECTORY,
+  NETWORKD_FILE_PREFIX,
+  renderNetworkdFiles,
+} from "../../render/network.ts";
 import { isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
 import { linkMatchesId } from "../network/parse.ts";
 import type { SeedInterface } from "./network-config.ts";
@@ -16,9 +21,9 @@ export const SEED_LINK_FILE_PREFIX = "60-corium-seed-";
 /** A seed's routes rank after the document's (100) and before those from DHCP (1024). */
 const BASE_ROUTE_METRIC = 512;
 
-/** Returns true for the networkd files that make a machine reachable: the document's links and the seed's. */
+/** Returns true for the networkd files that make a machine reachable: the document's links, the console's and the seed's. */
 export const isUplinkFileName = (name: string): boolean =>
-  name.startsWith(NETWORKD_FILE_PREFIX) || name.startsWith(SEED_LINK_FILE_PREFIX);
+  [NETWORKD_FILE_PREFIX, CONSOLE_LINK_FILE_PREFIX, SEED_LINK_FILE_PREFIX].some((prefix) => name.startsWith(prefix));
 
 export function renderSeedLinkFiles(
   interfaces: readonly SeedInterface[],

@@ -4,7 +4,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { findOutdatedRenderedFiles, writeFiles } from "../../lib/files/write.ts";
-import { NETWORKD_DIRECTORY, NETWORKD_FILE_PREFIX } from "../../render/network.ts";
+import { CONSOLE_LINK_FILE_PREFIX, NETWORKD_DIRECTORY, NETWORKD_FILE_PREFIX } from "../../render/network.ts";
 import { networkLinkChangeHooks, readUnmetLinkConditions, waitForNetworkConditions } from "../network/hooks.ts";
 import { parseDesiredLinkState } from "../network/parse.ts";
 import { SEED_LINK_FILE_PREFIX } from "./render.ts";
@@ -17,13 +17,15 @@ export interface SeedNetworkDependencies {
 
 type Paths = Promise<Result<readonly string[], AppError>>;
 
-async function listNetworkdFiles({ files }: Host, prefix: string): Paths {
+export async function listNetworkdFiles({ files }: Host, prefix: string): Paths {
   const names = await files.list(NETWORKD_DIRECTORY);
   if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
   return ok(names.value.filter((name) => name.startsWith(prefix)).map((name) => `${NETWORKD_DIRECTORY}/${name}`));
 }
 
 export const listSeedLinkFiles = (host: Host): Paths => listNetworkdFiles(host, SEED_LINK_FILE_PREFIX);
+
+export const listConsoleLinkFiles = (host: Host): Paths => listNetworkdFiles(host, CONSOLE_LINK_FILE_PREFIX);
 
 /** Replaces the files of any earlier seed, and waits for the addresses. It is safe to run again. */
 export async function replaceSeedLinkFiles(
@@ -44,6 +46,9 @@ export async function replaceSeedLinkFiles(
   if (!documentFiles.ok) return documentFiles;
   // A document's links may have taken over these interfaces, and first boot waits for those itself.
   if (documentFiles.value.length > 0) return ok(undefined);
+  // The console's address also takes precedence, and was probably set because the seed's does not work.
+  const consoleFiles = await listConsoleLinkFiles(host);
+  if (consoleFiles.ok && consoleFiles.value.length > 0) return ok(undefined);
   const wanted = files
     .map(({ content }) => parseDesiredLinkState(content))
     .map((link) => (link.addresses.length > 0 && link.lease === 6 ? { ...link, lease: undefined } : link));

@@ -1,21 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import type { PowerOrRetryDialogueStep } from "./action-dialogue.ts";
-import { startPowerDialogue, startBootstrapRetryDialogue, advancePowerOrRetryDialogue } from "./action-dialogue.ts";
-import { playInput, responseInput } from "../../test/support/play-dialogue.ts";
+import { startPowerDialogue, startBootstrapRetryDialogue } from "./action-dialogue.ts";
+import { playInputs, responseInput } from "../../test/support/play-dialogue.ts";
 import type { DialogueInput } from "./dialogue.ts";
+import type { ApiDialogue } from "./request.ts";
 
-function playDialogue(
-  first: PowerOrRetryDialogueStep,
-  inputs: readonly (string | DialogueInput)[],
-): readonly PowerOrRetryDialogueStep[] {
-  let turn = first;
-  const turns = [turn];
-  for (const each of inputs) {
-    turn = playInput(advancePowerOrRetryDialogue, turn, each);
-    turns.push(turn);
-  }
-  return turns;
-}
+const playDialogue = (dialogue: ApiDialogue, inputs: readonly (string | DialogueInput)[]) =>
+  playInputs(dialogue, inputs).steps;
 const failedBootstrapResponse = responseInput({
   operations: [
     { id: "x", kind: "reboot", phase: "succeeded" },
@@ -34,8 +24,8 @@ describe("power", () => {
       expect(turns[1]?.request).toBeUndefined();
       expect<unknown>(turns[2]?.request).toEqual({ method: "POST", path });
       const wrong = playDialogue(startPowerDialogue("n1"), [key, "N1"]).at(-1);
-      expect([wrong?.state, wrong?.request, wrong?.lines]).toEqual([
-        undefined,
+      expect([wrong?.isFinal, wrong?.request, wrong?.lines]).toEqual([
+        true,
         undefined,
         ['the input does not match "n1"', "nothing was changed"],
       ]);
@@ -43,7 +33,7 @@ describe("power", () => {
   });
 
   test("repeats the prompt for an unknown key, and cancels on q or Escape", () => {
-    expect(playDialogue(startPowerDialogue("n1"), ["x"]).at(-1)?.state).toEqual({ at: "power", name: "n1" });
+    expect(playDialogue(startPowerDialogue("n1"), ["x"]).at(-1)?.lines).toContain("r, s, or q to go back:");
     for (const key of ["q", "\u001b"])
       expect(playDialogue(startPowerDialogue("n1"), [key]).at(-1)?.lines).toEqual(["nothing was changed"]);
   });
@@ -59,7 +49,7 @@ describe("retry", () => {
     ]);
     expect(turns[1]?.lines[0]).toBe("bootstrap abc failed: could not create");
     expect(turns[3]?.request).toEqual({ method: "POST", path: "/v1/operations/abc/retry" });
-    expect(turns[4]?.state).toBeUndefined();
+    expect(turns[4]?.isFinal).toBe(true);
   });
 
   test("wipes the node's own data only when wipe-own is typed before the name", () => {
@@ -74,7 +64,7 @@ describe("retry", () => {
 
   test("ends without a prompt when no operation has failed", () => {
     const none = responseInput({ operations: [{ id: "a", kind: "bootstrap", phase: "succeeded" }] });
-    expect(playDialogue(startBootstrapRetryDialogue("n1"), [none]).at(-1)?.state).toBeUndefined();
+    expect(playDialogue(startBootstrapRetryDialogue("n1"), [none]).at(-1)?.isFinal).toBe(true);
     expect(playDialogue(startBootstrapRetryDialogue("n1"), [responseInput({ operations: [] })]).at(-1)?.lines[1]).toBe(
       "nothing was changed",
     );
@@ -82,8 +72,8 @@ describe("retry", () => {
 });
 
 test("the retry menu shows the key for each choice", () => {
-  const { lines } = advancePowerOrRetryDialogue({ at: "retry", name: "n1", id: "op1" }, { kind: "empty" });
-  expect(lines).toEqual([
+  const { lines } = playInputs(startBootstrapRetryDialogue("n1"), [failedBootstrapResponse, ""]).last;
+  expect(lines.slice(1)).toEqual([
     "  r  retry from the failed step",
     "  w  retry, and allow erasing this node's data where the document sets wipe",
     "r, w, or q to go back:",

@@ -68,17 +68,26 @@ async function press(key: string, typed: readonly string[], view = guardedView, 
   return { requests, output: output() };
 }
 
+test("an unknown key lists the keys, but an echo of that list gets no reply", async () => {
+  const { output } = await press("help", []);
+  expect(output).toContain("  e  set or remove a static address");
+  for (const line of output.split("\r\n")) expect((await press(line.trim(), [])).output).toBe("");
+});
+
 describe("on an encrypted node", () => {
   test("no key but p shows or requests anything without the recovery key", async () => {
+    const { output: help } = await press("?", []);
+    expect(help).not.toContain("PRIVATE");
     const guarded: string[] = [];
     for (const key of ALL_KEYS.filter((each) => each !== "p")) {
       const { requests, output } = await press(key, [WRONG_RECOVERY_KEY, "q"]);
       expect(requests).toEqual([]);
+      if (output === help) continue;
       const otherLines = output.split("\r\n").filter((line) => line !== "" && !line.includes("recovery key"));
       expect(otherLines).toEqual([]);
-      if (output !== "") guarded.push(key);
+      guarded.push(key);
     }
-    expect(guarded.join("")).toBe("abcdfilnrstuv");
+    expect(guarded.join("")).toBe("abcdefilnrstuv");
   });
 
   test("rebooting needs no recovery key", async () => {
@@ -107,7 +116,7 @@ describe("on an encrypted node", () => {
     expect(renderFullStatusLines(guardedView).join("\n")).toContain("PRIVATE");
     expect(lines.join("\n")).not.toContain("PRIVATE");
     expect(lines).toContain("address: eth0 192.0.2.1/24");
-    expect(lines).toContain("health: degraded (address)");
+    expect(lines).toContain("health: degraded (board, address)");
     expect(lines).toContain("unclaimed: press v and enter the recovery key to see the claim code");
     expect(renderKeyHelpLine(guardedView).length).toBeLessThanOrEqual(TERMINAL_COLUMNS);
   });

@@ -25,7 +25,7 @@ import {
 } from "./idle.ts";
 import type { ConsoleView } from "./model.ts";
 import {
-  createNodeAddressReader,
+  createNodeNetworkReader,
   createRecentEventReader,
   collectConsoleView,
   createSocketApiCaller,
@@ -35,7 +35,7 @@ import {
 import { createLineBufferedTerminal } from "./terminal.ts";
 import { runWithTty, type Tty } from "./tty.ts";
 import { parseTypedLine } from "./typed-line.ts";
-import { renderSerialOutput, renderSerialChanges, renderFullRepaint, renderChangedRows } from "./writer.ts";
+import { renderSerialRedraw, renderSerialChanges, renderFullRepaint, renderChangedRows } from "./writer.ts";
 
 const usage = "usage: corium console TTY | corium console --once\n";
 const pollMs = 2_000;
@@ -67,13 +67,14 @@ const paths = nodePaths();
 const get = createLocalApiGetter(paths.socket);
 const call = createSocketApiCaller(paths.socket, (ms) => host.clock.sleep(ms));
 const decideMovedOrClone = createMovedOrCloneDecisionHandler(host, paths, call);
-const addresses = createNodeAddressReader(host);
+const network = createNodeNetworkReader(host);
 const events = createRecentEventReader(get);
-const sources = { host, paths, get, addresses, events, version };
+const sources = { host, paths, get, network, events, version };
 const collectView = () => collectConsoleView(sources);
 
 async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
-  let displayedLines: readonly string[] | undefined;
+  let displayedLines: readonly string[] = [];
+  let needsRedraw = true;
   let lastNode: ConsoleView["node"];
   let misses = 0;
   const terminal = createLineBufferedTerminal(tty, host, io.signal);
@@ -85,11 +86,11 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
       ? renderStatusScreen(next)
       : [...renderMissedSteps(view, next), ...renderStatusLines(next), renderKeyHelpLine(next)];
     const [renderAll, renderChanges] = tty.isScreen
-      ? [renderFullRepaint, renderChangedRows]
-      : [renderSerialOutput, renderSerialChanges];
-    const text = displayedLines === undefined ? renderAll(lines) : renderChanges(displayedLines, lines);
+      ? [() => renderFullRepaint(lines), renderChangedRows]
+      : [() => renderSerialRedraw(displayedLines, lines), renderSerialChanges];
+    const text = needsRedraw ? renderAll() : renderChanges(displayedLines, lines);
     if (text !== "") await tty.write(text);
-    [view, displayedLines] = [next, lines];
+    [view, displayedLines, needsRedraw] = [next, lines, false];
   };
   while (!io.signal.aborted) {
     const line = await terminal.nextLine(0);
@@ -98,13 +99,15 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
       const key = input.kind === "text" ? input.text.toLowerCase() : "";
       const isDone = view !== undefined && (await runConsoleAction(key, view, ports));
       // A serial console only gets the changed lines, unless the operator presses Enter to see everything again.
-      displayedLines = tty.isScreen || isDone || input.kind === "empty" ? undefined : displayedLines;
+      needsRedraw ||= tty.isScreen || isDone || input.kind === "empty";
       getCached = withCachedFirstBootStatus(get, host, paths);
     }
     const stamp = await readDatabaseChangeStamp(host, paths);
-    const accessStamp = isNodeIdle(lastNode) ? "" : await readAccessChangeStamp(host, paths);
+    const accessStamp = await readAccessChangeStamp(host, paths);
     const startedMs = host.clock.monotonicMs();
-    const fresh = await collectConsoleView({ ...sources, get: getCached });
+    // An idle node's health checks report the carrier, so its interfaces are read again only if an address has changed.
+    const networkStamp = isNodeIdle(lastNode) && misses === 0 ? `${stamp}${accessStamp}` : undefined;
+    const fresh = await collectConsoleView({ ...sources, network: () => network(networkStamp), get: getCached });
     const minPauseMs = choosePauseMs(host.clock.monotonicMs() - startedMs, pollMs, maxPauseMs);
     const current = fillInLastNodeStatus(fresh, lastNode, misses);
     misses = fresh.node === undefined ? misses + 1 : 0;

@@ -61,6 +61,7 @@ describe("status screen", () => {
     const upgrade = { ...noUpgrade, failed, target: { ...release("1.1.0"), state: "trial" } } as const;
     const operation = { id: "op1", kind: "upgrade", message: "waiting for k0s to respond" };
     expect(renderStatusLines(view({ node: node({ upgrade, operation }) })).slice(5)).toEqual([
+      "health: healthy",
       "waiting: k0s to respond",
       "fallback release: 1.0.0 (01234567), k0s v1.36.3+k0s.2",
       "target release: 1.1.0 (01234567), k0s v1.36.3+k0s.2, on trial",
@@ -165,10 +166,10 @@ describe("status screen", () => {
 
   test("lists only the keys that currently apply, on one line", () => {
     const live = renderKeyHelpLine(view({ boot: { mode: "live" } }));
-    expect(live).toBe("keys: l log, d disks, n network, c config, i install, t retry, p power, Enter");
+    expect(live).toBe("keys: l log, d disks, n network, e address, i install, t retry, p power, ? all");
     const serving = renderKeyHelpLine(view({ node: node(), boot: { mode: "disk" } }));
-    expect(serving).toBe("keys: l log, d disks, n network, c config, r previous, t retry, p power, Enter");
-    expect(renderKeyHelpLine(view())).toBe("keys: l log, d disks, n network, c config, t retry, p power, Enter");
+    expect(serving).toBe("keys: l log, d disks, n network, c config, r previous, t retry, p power, ? all");
+    expect(renderKeyHelpLine(view())).toBe("keys: l log, d disks, n network, e address, t retry, p power, ? all");
     for (const line of [live, serving]) expect(line.length).toBeLessThanOrEqual(TERMINAL_COLUMNS);
     expect(renderStatusScreen(view({ boot: { mode: "live" } })).at(-1)).toBe(live);
   });

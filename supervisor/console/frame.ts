@@ -4,32 +4,31 @@
  */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
-import { WRONG_CLOCK_MESSAGE_PREFIX } from "../../provision/first-boot/clock.ts";
 import { formatMovedDiskBlockReason, MOVED_OR_CLONED_DISK_HINT } from "../node/machine-change-hold.ts";
 import type { ConsoleView } from "./model.ts";
 import { formatWarningLine } from "../node/bootstrap-status.ts";
-import { describeHealth, isProvisioned } from "../../api/messages/health.ts";
+import { isProvisioned } from "../../api/messages/health.ts";
 import { formatReleaseLines } from "../../api/messages/upgrade-lines.ts";
-import { DATASTORE_ALARM_CHECK_NAME, DATASTORE_SIZE_CHECK_NAME } from "../../api/messages/datastore.ts";
-import { PRESSURE_CHECK_NAME, SPACE_CHECK_PREFIX } from "../../api/space.ts";
+import { type ConsoleProblem, describeVerdict, listConsoleProblems } from "./problems.ts";
+import { MORE_LINE } from "./writer.ts";
 
 /** Every terminal has at least this width and height. */
 export const TERMINAL_COLUMNS = 80;
 export const TERMINAL_ROWS = 24;
 
-/** Renders the list of available keys. Each key is followed by Enter, and Enter alone redraws everything. */
+/** Renders the most useful keys. Each key is followed by Enter, and Enter alone redraws everything. */
 export function renderKeyHelpLine(view: ConsoleView): string {
   if (view.isKeyRequired === true) return "keys: p power, Enter; with the recovery key: v details, l, d, n, c, r, t";
-  if (view.diskMove !== undefined) return "keys: b moved or clone, l log, d disks, n network, p power, Enter";
+  if (view.diskMove !== undefined) return "keys: b moved or clone, l log, d disks, n network, p power, ? all";
   const more = view.boot?.mode === "live" ? " i install," : isNodeInService(view) ? " r previous," : "";
   // Only one of these keys is listed, so that the line fits in 80 columns.
-  const last = hasLockedVolume(view) ? " u unlock," : isClockWrong(view) ? " s set time," : " c config,";
-  return `keys: l log, d disks, n network,${last}${more} t retry, p power, Enter`;
+  const usual = isNodeInService(view) ? " c config," : " e address,";
+  const last = hasLockedVolume(view) ? " u unlock," : isClockWrong(view) ? " s set time," : usual;
+  return `keys: l log, d disks, n network,${last}${more} t retry, p power, ? all`;
 }
 
 /** Returns true while an NTP server or an operator has to set the clock, for bootstrap or for the node's health. */
-const isClockWrong = ({ bootstrap, node }: ConsoleView): boolean =>
-  bootstrap?.message?.startsWith(WRONG_CLOCK_MESSAGE_PREFIX) === true || renderCheck(node, "clock").length > 0;
+const isClockWrong = (view: ConsoleView): boolean => listConsoleProblems(view).some(({ name }) => name === "clock");
 
 export const hasLockedVolume = ({ node }: Pick<ConsoleView, "node">): boolean =>
   node?.storage.volumes?.some(({ state }) => state === "locked") ?? false;
@@ -54,8 +53,8 @@ function renderPublicStatusLines(view: ConsoleView): readonly string[] {
   const isUnclaimed = enrollment !== undefined && node?.management.claimedBy === undefined;
   return [
     ...renderIdentity({ ...view, addresses }, []),
+    renderPublicHealth(view),
     ...renderDiskMove(view),
-    ...renderHealth(node),
     ...(bootstrap === undefined || bootstrap.state === "done" ? [] : [`first boot: ${bootstrap.state}`]),
     ...(isClockWrong(view) ? ["clock: wrong; press s to set it"] : []),
     ...(node?.operation === undefined ? [] : [`operation: ${node.operation.kind}`]),
@@ -69,24 +68,30 @@ function renderPublicStatusLines(view: ConsoleView): readonly string[] {
   ].map(toPrintableAscii);
 }
 
-function renderHealth(node: NodeAnswer | undefined): readonly string[] {
-  if (node === undefined) return [];
-  const failed = node.health.checks.filter(({ ok }) => !ok).map(({ name }) => name);
-  return [`health: ${describeHealth(node)}${failed.length === 0 ? "" : ` (${failed.join(", ")})`}`];
+function renderPublicHealth(view: ConsoleView): string {
+  const problems = listConsoleProblems(view);
+  const names = [...new Set(problems.map(({ name }) => name))].join(", ");
+  return `health: ${describeVerdict(view, problems)}${names === "" ? "" : ` (${names})`}`;
+}
+
+function renderHealth(view: ConsoleView, problems: readonly ConsoleProblem[]): string {
+  const verdict = describeVerdict(view, problems);
+  if (verdict === "healthy") return "health: healthy";
+  const reason = verdict === "pending" ? "the node is not set up yet" : "the node has not reported its status";
+  return truncateLongText(`health: ${verdict}: ${problems[0]?.summary ?? reason}`, TERMINAL_COLUMNS);
 }
 
 /** Renders the whole status with the most important lines first, because a screen cuts off the rest. */
 export function renderFullStatusLines(view: ConsoleView): readonly string[] {
+  const problems = listConsoleProblems(view);
   return [
     ...renderIdentity(view, renderRole(view.node)),
+    renderHealth(view, problems),
     ...renderDiskMove(view),
-    ...renderCheck(view.node, "network"),
-    ...renderCheck(view.node, "stood down"),
-    ...renderCheck(view.node, "clock"),
     ...renderWork(view),
     ...renderClaim(view),
+    ...problems.filter(({ name }) => name !== "board").map(({ text }) => `problem: ${text}`),
     ...renderWarnings(view),
-    ...renderCapacity(view.node),
     ...renderConfig(view.node),
     ...renderReleases(view.node),
     ...renderKubernetes(view.node),
@@ -96,8 +101,6 @@ export function renderFullStatusLines(view: ConsoleView): readonly string[] {
       ? [...renderVolumes(view.node), ...renderMounts(view.node), ...renderNetwork(view.node)]
       : []),
     ...renderFirewall(view.node),
-    ...(view.boot?.problems ?? []).map((problem) => `problem: ${problem}`),
-    ...renderCheck(view.node, "address"),
     ...renderFingerprint(view),
     ...view.events.slice(-4).map((event) => `event: ${formatTimeOfDay(event.atMs)} ${event.message}`),
   ].map(toPrintableAscii);
@@ -110,7 +113,7 @@ export function renderStatusScreen(
   rows = TERMINAL_ROWS,
 ): readonly string[] {
   const wrapped = renderStatusLines(view).flatMap((line) => wrapConsoleLine(line, columns));
-  const body = wrapped.slice(0, rows - 1);
+  const body = wrapped.length < rows ? wrapped : [...wrapped.slice(0, rows - 2), MORE_LINE];
   while (body.length < rows - 1) body.push("");
   return [...body, renderKeyHelpLine(view).slice(0, columns)];
 }
@@ -208,10 +211,8 @@ const renderWarnings = ({ bootstrap }: ConsoleView): string[] => [
 const formatProgressLine = (message: string): string =>
   /^waiting\b/.test(message) ? `waiting: ${message.replace(/^waiting (for )?/, "")}` : `doing: ${message}`;
 
-const MAX_TEXT_LENGTH = 2 * TERMINAL_COLUMNS;
-
-const truncateLongText = (text: string): string =>
-  text.length <= MAX_TEXT_LENGTH ? text : `${text.slice(0, MAX_TEXT_LENGTH - 3)}...`;
+const truncateLongText = (text: string, maxLength = 2 * TERMINAL_COLUMNS): string =>
+  text.length <= maxLength ? text : `${text.slice(0, maxLength - 3)}...`;
 
 /** Shows only the first reason. `cctl diff` lists all of them. */
 function renderConfig(node: NodeAnswer | undefined): string[] {
@@ -295,25 +296,10 @@ const renderMounts = (node: NodeAnswer | undefined): string[] =>
     .filter((mount) => !mount.mounted)
     .map(({ path, source }) => `mount: ${path} is not mounted${source === "" ? "" : ` (${source})`}`);
 
-const CAPACITY_CHECK_NAMES = new Set([PRESSURE_CHECK_NAME, DATASTORE_ALARM_CHECK_NAME, DATASTORE_SIZE_CHECK_NAME]);
-/** The amounts are left out, because a serial console prints a line again whenever it changes. */
-const CHANGING_AMOUNTS = /, [^;]* free(?=;)|; this member has [^;]*/;
-
-const renderCapacity = (node: NodeAnswer | undefined): string[] =>
-  (node?.health.checks ?? [])
-    .filter(({ name, ok }) => !ok && (name.startsWith(SPACE_CHECK_PREFIX) || CAPACITY_CHECK_NAMES.has(name)))
-    .map(({ name, message = "" }) => `problem: ${name}: ${message.replace(CHANGING_AMOUNTS, "")}`);
-
 const renderVolumes = (node: NodeAnswer | undefined): string[] =>
   (node?.storage.volumes ?? [])
     .filter((volume) => volume.state !== "open")
     .map(({ name, state }) => `volume: ${name} is ${state}${state === "locked" ? "; press u to unlock it" : ""}`);
-
-/** Renders a failed health check that keeps k0s from starting. Its message tells the operator what to do. */
-const renderCheck = (node: NodeAnswer | undefined, check: "address" | "clock" | "network" | "stood down"): string[] =>
-  (node?.health.checks ?? [])
-    .filter(({ name, ok }) => name === check && !ok)
-    .map(({ message }) => `problem: ${message ?? check}`);
 
 const CONNECTED_PEER_STATES = new Set(["up", "narrow"]);
 /** A peer is not faulty if nothing is sent to it, or if it has to initiate the connection. */

@@ -4,7 +4,7 @@ import { fakeHost, type FakeHost } from "../../test/support/fake-host.ts";
 import { bootstrapStatusPath, serializeBootstrapStatus } from "../node/bootstrap-status.ts";
 import { renderStatusLines } from "./frame.ts";
 import {
-  createNodeAddressReader,
+  createNodeNetworkReader,
   createRecentEventReader,
   collectConsoleView,
   didRequestStartOperation,
@@ -21,6 +21,7 @@ const addresses = JSON.stringify([
   },
   {
     ifname: "eth0",
+    flags: ["UP", "LOWER_UP"],
     flags: ["UP"],
     addr_info: [{ family: "inet", local: "10.0.2.15", prefixlen: 24, scope: "global" }],
   },
@@ -31,7 +32,7 @@ const collectView = (host: FakeHost, get: LocalApiGetter) =>
     host,
     paths: nodePaths(),
     get,
-    addresses: createNodeAddressReader(host),
+    network: createNodeNetworkReader(host),
     events: createRecentEventReader(get),
     version: "0.1.0",
   });
@@ -46,10 +47,10 @@ test("treats an error that names an operation as started, unless the reason is b
 });
 
 test("keeps the last known addresses when ip times out", async () => {
-  const responses = [addresses, { exitCode: null }, "[]"];
-  const read = createNodeAddressReader(fakeHost({ programs: { ip: () => responses.shift() ?? "" } }));
+  const responses = [addresses, { exitCode: null }, '[{"ifname":"eth0"}]'];
+  const read = createNodeNetworkReader(fakeHost({ programs: { ip: () => responses.shift() ?? "" } }));
   const eth0 = [{ link: "eth0", address: "10.0.2.15/24" }];
-  expect([await read(), await read(), await read()]).toEqual([eth0, eth0, []]);
+  expect([(await read()).addresses, (await read()).addresses, (await read()).addresses]).toEqual([eth0, eth0, []]);
 });
 
 test("shows the address of the document's bridge, but not of the CNI's", async () => {
@@ -59,8 +60,8 @@ test("shows the address of the document's bridge, but not of the CNI's", async (
     linkinfo: { info_kind: "bridge" },
     addr_info: [{ family: "inet", local: "192.0.2.9", prefixlen: 24 }],
   }));
-  const read = createNodeAddressReader(fakeHost({ programs: { ip: () => JSON.stringify(bridges) } }));
-  expect(await read()).toEqual([{ link: "br0", address: "192.0.2.9/24" }]);
+  const read = createNodeNetworkReader(fakeHost({ programs: { ip: () => JSON.stringify(bridges) } }));
+  expect((await read()).addresses).toEqual([{ link: "br0", address: "192.0.2.9/24" }]);
 });
 
 test("shows the status files in /run while the API is unreachable", async () => {
@@ -85,6 +86,7 @@ test("shows the status files in /run while the API is unreachable", async () => 
     "address: eth0 10.0.2.15/24",
     "phase: live",
     "api: not responding yet",
+    "health: unknown: the node has not reported its status",
     "waiting: to be claimed",
     "claim code: ABCD-1234",
     "fingerprint: SHA256:x",
@@ -146,4 +148,11 @@ test("requests the status once a minute while a first boot runs its steps, and e
   await host.clock.sleep(60_000);
   expect(await readTwice(working)).toEqual(["4", "4"]);
   expect(await readTwice({ kind: "bootstrap", state: "failed" })).toEqual(["5", "6"]);
+});
+
+test("does not run ip again until the stamp changes", async () => {
+  const responses = [addresses, '[{"ifname":"eth0"}]'];
+  const read = createNodeNetworkReader(fakeHost({ programs: { ip: () => responses.shift() ?? "" } }));
+  expect(await read("a")).toBe(await read("a"));
+  expect(await read("b")).toEqual({ addresses: [], awaitedNetwork: "waiting for a carrier on eth0" });
 });

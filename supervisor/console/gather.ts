@@ -10,8 +10,16 @@ import type { EventRecord } from "../../api/records.ts";
 import type { DialogueRequestResult } from "./dialogue.ts";
 import type { ConsoleView, ClaimCodeAndFingerprint } from "./model.ts";
 import { isRecoveryKeyRequired } from "./recovery-key-gate.ts";
-import type { ConsoleApiCaller, ConsoleApiRequest, ResponseTo } from "./request.ts";
-import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
+import type { ConsoleApiCaller } from "./request.ts";
+import {
+  isBmcLink,
+  isPhysicalNic,
+  isVirtualUplink,
+  listGlobalAddresses,
+  type NetworkLink,
+} from "../../provision/machine/facts.ts";
+import { describeAwaitedOnLinks } from "../../provision/network/site.ts";
+import { readLinks } from "../node/network-outage.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { type BootstrapStatus, bootstrapStatusPath, parseBootstrapStatus } from "../node/bootstrap-status.ts";
 import { parseJson } from "../../lib/core/json.ts";
@@ -45,11 +53,8 @@ export const createLocalApiGetter =
  */
 export const createSocketApiCaller =
   (socket: string, sleep: (ms: number) => Promise<void>): ConsoleApiCaller =>
-  async <Request extends ConsoleApiRequest>({ method, path, body, ifMatch, isLong }: Request) => {
-    type Outcome = DialogueRequestResult<ResponseTo<Request>>;
-    // The node's own API is trusted to send the type that the route table declares.
-    const toResponse = (json: unknown) => ({ ok: true, method, path, isLong, json }) as ResponseTo<Request>;
-    const send = async (): Promise<Outcome> => {
+  async ({ method, path, body, ifMatch, isLong }) => {
+    const send = async (): Promise<DialogueRequestResult> => {
       const response = await fetch(`http://localhost${path}`, {
         unix: socket,
         method,
@@ -62,7 +67,7 @@ export const createSocketApiCaller =
         signal: AbortSignal.timeout(isLong === true ? LONG_REQUEST_TIMEOUT_MS : 120_000),
       });
       const json: unknown = await response.json();
-      if (response.ok) return toResponse(json);
+      if (response.ok) return { ok: true, json };
       // A server error is not a refusal, because it can occur after part of the change was made.
       return {
         ok: false,
@@ -71,13 +76,13 @@ export const createSocketApiCaller =
         ...(response.status >= 500 || didRequestStartOperation(json) ? { isOperationStarted: true } : {}),
       };
     };
-    const pendingResponse = send().catch((error: unknown): Outcome => ({
+    const pendingResponse = send().catch((error: unknown): DialogueRequestResult => ({
       ok: false,
       lines: ["the node's API is not responding"],
       ...(isConnectFailure(error) ? {} : { isOperationStarted: true }),
     }));
     if (isLong !== true) return pendingResponse;
-    const assumedAccepted = sleep(ASSUME_ACCEPTED_AFTER_MS).then(() => toResponse({}));
+    const assumedAccepted = sleep(ASSUME_ACCEPTED_AFTER_MS).then((): DialogueRequestResult => ({ ok: true, json: {} }));
     return Promise.race([pendingResponse, assumedAccepted]);
   };
 
@@ -145,33 +150,38 @@ export function withCachedFirstBootStatus(get: LocalApiGetter, host: Host, paths
   };
 }
 
-export type InterfaceAddresses = ConsoleView["addresses"];
+type NetworkView = Pick<ConsoleView, "addresses" | "awaitedNetwork">;
 
 /**
- * Returns a reader for the addresses of the node's own network interfaces. If `ip` fails, the reader returns the
- * previous result instead of an empty list.
+ * Returns a reader for the node's own network interfaces. It repeats its previous result if `ip` fails, and does not run
+ * `ip` while it is given the same `stamp`.
  */
-export function createNodeAddressReader(host: Host): () => Promise<InterfaceAddresses> {
-  let known: InterfaceAddresses = [];
-  return async () => {
-    const result = await host.exec({ argv: ["ip", "-j", "-d", "addr"], timeoutMs: 5_000 });
-    const links = parseIpLinks(result.stdout);
-    if (result.exitCode !== 0 || !links.ok) return known;
-    known = links.value.flatMap((link) =>
-      link.isLoopback || link.kind === "veth" || (link.kind === "bridge" && link.isUplinkBridge !== true)
-        ? []
-        : listGlobalAddresses(link).map(({ address, prefix }) => ({
-            link: link.name,
-            address: `${address}/${prefix}`,
-          })),
-    );
+export function createNodeNetworkReader(host: Host): (stamp?: string) => Promise<NetworkView> {
+  let known: NetworkView = { addresses: [] };
+  let knownStamp: string | undefined;
+  return async (stamp) => {
+    if (stamp !== undefined && stamp === knownStamp) return known;
+    const links = await readLinks(host);
+    if (links !== undefined) [known, knownStamp] = [describeLinks(links), stamp];
     return known;
   };
 }
 
+function describeLinks(links: readonly NetworkLink[]): NetworkView {
+  const addresses = links.flatMap((link) =>
+    link.isLoopback || link.kind === "veth" || (link.kind === "bridge" && link.isUplinkBridge !== true)
+      ? []
+      : listGlobalAddresses(link).map(({ address, prefix }) => ({ link: link.name, address: `${address}/${prefix}` })),
+  );
+  const uplinks = links.filter((link) => (isPhysicalNic(link) || isVirtualUplink(link)) && !isBmcLink(link));
+  if (uplinks.some((link) => link.hasCarrier && listGlobalAddresses(link).length > 0)) return { addresses };
+  const awaited = describeAwaitedOnLinks(uplinks.filter(isPhysicalNic), "or") || "a network interface";
+  return { addresses, awaitedNetwork: `waiting for ${awaited}` };
+}
+
 export interface ConsoleViewSources {
   readonly host: Host;
-  readonly addresses: () => Promise<InterfaceAddresses>;
+  readonly network: () => Promise<NetworkView>;
   readonly paths: NodePaths;
   readonly get: LocalApiGetter;
   readonly events: () => Promise<readonly EventRecord[]>;
@@ -182,14 +192,14 @@ export async function collectConsoleView({
   host,
   paths,
   get,
-  addresses: readAddresses,
+  network: readNetwork,
   events: readEvents,
   version,
 }: ConsoleViewSources): Promise<ConsoleView> {
-  const [response, events, addresses, enrollment, bootstrap, boot, hostname, diskMove] = await Promise.all([
+  const [response, events, network, enrollment, bootstrap, boot, hostname, diskMove] = await Promise.all([
     get("/v1/node"),
     readEvents(),
-    readAddresses(),
+    readNetwork(),
     readJson<ClaimCodeAndFingerprint>(host, paths.enrollment),
     readBootstrapStatus(host, paths),
     readJson<BootFacts>(host, paths.bootFacts, "mode"),
@@ -206,7 +216,7 @@ export async function collectConsoleView({
   return {
     version,
     hostname: hostname.ok ? hostname.value.trim() : "",
-    addresses,
+    ...network,
     ...(node === undefined ? {} : { node }),
     ...("problem" in response ? { apiProblem: response.problem } : {}),
     ...(enrollment === undefined ? {} : { enrollment }),

@@ -3,11 +3,10 @@ import fc from "fast-check";
 import type { InstallOffer, InstallOffersAnswer } from "../../api/wire.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { RECOVERY_KEY, WRONG_RECOVERY_KEY, scriptedTerminal } from "../../test/support/fake-encrypted-console.ts";
-import { playInput, withFakeResponses } from "../../test/support/play-dialogue.ts";
-import type { DialogueInput } from "./dialogue.ts";
+import { playInputs } from "../../test/support/play-dialogue.ts";
+import { type DialogueInput, advanceDialogue } from "./dialogue.ts";
 import { TERMINAL_COLUMNS } from "./frame.ts";
-import type { InstallDialogueStep } from "./install-dialogue.ts";
-import { startInstallDialogue, advanceInstallDialogue } from "./install-dialogue.ts";
+import { startInstallDialogue } from "./install-dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
 import { runDialogue } from "./run-dialogue.ts";
 import { parseTypedLine } from "./typed-line.ts";
@@ -44,18 +43,8 @@ const offersResponse = (answer: InstallOffersAnswer = offers): DialogueInput => 
 
 /** Feeds `first` and then each line to the dialogue, and records every request and every screen. */
 function playDialogue(lines: readonly (string | DialogueInput)[], first: DialogueInput = offersResponse()) {
-  const requests: ConsoleApiRequest[] = [];
-  const frames: (readonly string[])[] = [];
-  const record = (turn: InstallDialogueStep): InstallDialogueStep => {
-    frames.push(turn.lines);
-    if (turn.request !== undefined) requests.push(turn.request);
-    return turn;
-  };
-  let turn = record(startInstallDialogue(newKey));
-  for (const each of [first, ...lines]) {
-    turn = record(playInput(advanceInstallDialogue, turn, each));
-  }
-  return { isOver: turn.state === undefined, state: turn.state, last: turn.lines, frames, requests };
+  const { steps, last, requests } = playInputs(startInstallDialogue(newKey), [first, ...lines]);
+  return { isOver: last.isFinal === true, last: last.lines, frames: steps.map((step) => step.lines), requests };
 }
 const postRequests = (requests: readonly ConsoleApiRequest[]) => requests.filter(({ method }) => method === "POST");
 
@@ -193,14 +182,11 @@ describe("installing from the console", () => {
     );
     fc.assert(
       fc.property(fc.array(noise, { maxLength: 30 }), (lines) => {
-        let turn: InstallDialogueStep = playInput(
-          advanceInstallDialogue,
-          startInstallDialogue(newKey),
-          offersResponse(),
-        );
+        const dialogue = startInstallDialogue(newKey);
+        let turn = playInputs(dialogue, [offersResponse()]).last;
         for (const line of lines) {
-          if (turn.state === undefined) break;
-          turn = advanceInstallDialogue(turn.state, parseTypedLine(line));
+          if (turn.isFinal === true || turn.request !== undefined) break;
+          turn = advanceDialogue(dialogue, parseTypedLine(line));
           for (const shown of turn.lines) expect(shown).toMatch(/^[ -~]{0,80}$/);
           if (turn.request !== undefined) expect(line.trim()).toMatch(/^(BLANK1|wipe +FULL2|wipe-own +OURS4)$/);
         }
@@ -223,8 +209,8 @@ describe("installing an encrypted system", () => {
   });
 
   test("does not continue until the key has been typed back", () => {
-    const { requests, state } = playDialogue(["1", "encrypt", "", WRONG_RECOVERY_KEY, "BLANK1"], withTpm);
-    expect([requests.length, state?.at]).toEqual([1, "key"]);
+    const { requests, last } = playDialogue(["1", "encrypt", "", WRONG_RECOVERY_KEY, "BLANK1"], withTpm);
+    expect([requests.length, last[0]]).toEqual([1, expect.stringContaining("the node's recovery key")]);
   });
 
   test("does not install if the node refuses the key", () => {
@@ -249,16 +235,14 @@ describe("installing an encrypted system", () => {
 
   test("does not ask whether to encrypt if the document says so", () => {
     const required = offersResponse({ ...offers, canEncrypt: true, mustEncrypt: true });
-    expect(playDialogue(["1"], required).state?.at).toBe("key");
+    expect(playDialogue(["1"], required).last[0]).toStartWith("this is the node's recovery key");
   });
 
   test.each([[[RECOVERY_KEY]], [["q"]], [[]]])("clears the key from a serial terminal after %p", async (typed) => {
     const { terminal, output } = scriptedTerminal(["1", "encrypt", ...typed]);
-    await runDialogue(
-      terminal,
-      startInstallDialogue(newKey),
-      withFakeResponses(advanceInstallDialogue, async () => ({ ok: true, json: { ...offers, canEncrypt: true } })),
-    );
+    await runDialogue(terminal, startInstallDialogue(newKey), {
+      perform: async () => ({ ok: true, json: { ...offers, canEncrypt: true } }),
+    });
     const parts = output().split(CLEAR_SCREEN_AND_SCROLLBACK);
     expect(parts.map((part) => part.includes(RECOVERY_KEY))).toEqual([true, false]);
   });

@@ -30,7 +30,9 @@ async function play(typed: readonly string[], { hasTpm2 = true, hasApi = true } 
 
 test("says why the node is locked, and names cctl luks unlock-system only if the node serves it", async () => {
   const { output } = await play([]);
-  expect(output).toContain("Corium: this node is locked\r\nname: n1\r\nreason: the firmware has changed\r\n");
+  expect(output).toContain(
+    "Corium: this node is locked\r\nname: n1\r\nhealth: locked: the node needs its recovery key to start\r\nreason: the firmware has changed\r\n",
+  );
   expect(output).toContain("cctl luks unlock-system ADDRESS");
   expect((await play([], { hasApi: false })).output).not.toContain("cctl");
 });

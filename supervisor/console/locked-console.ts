@@ -8,17 +8,16 @@ import type { SystemVolumeDevices } from "../../luks/system/model.ts";
 import { readTpmFacts } from "../../luks/volumes.ts";
 import { resumeBoot, unlockSystem } from "../encryption/unlock.ts";
 import { type DialogueRequestResult, toLocalResponse } from "./dialogue.ts";
-import { createNodeAddressReader } from "./gather.ts";
+import { createNodeNetworkReader } from "./gather.ts";
 import {
   type LockedNodeView,
   type LockedRequest,
   type LockedResponse,
-  advanceLockedDialogue,
   renderLockedMenu,
   startLockedDialogue,
 } from "./locked-dialogue.ts";
 import { type DialogueTerminal, runDialogue } from "./run-dialogue.ts";
-import { parseTypedLine } from "./typed-line.ts";
+import { isKeyLike, parseTypedLine } from "./typed-line.ts";
 import { renderFullRepaint, renderSerialChanges, renderSerialOutput } from "./writer.ts";
 
 /** The menu usually appears before DHCP has assigned an address. */
@@ -31,21 +30,24 @@ export async function runLockedConsole(
   signal: AbortSignal,
 ): Promise<void> {
   const facts = await readLockedNodeFacts(host, devices);
-  const readAddresses = createNodeAddressReader(host);
+  const readNetwork = createNodeNetworkReader(host);
   const perform = (request: LockedRequest) => execute(host, devices, request);
   let displayed: readonly string[] | undefined;
   while (!signal.aborted) {
-    const view = { ...facts, addresses: (await readAddresses()).map(({ link, address }) => `${link} ${address}`) };
+    const view = {
+      ...facts,
+      addresses: (await readNetwork()).addresses.map(({ link, address }) => `${link} ${address}`),
+    };
     const lines = renderLockedMenu(view);
     if (lines.join("\n") !== displayed?.join("\n")) await terminal.write(renderMenu(terminal, displayed, lines));
     displayed = lines;
     const line = await terminal.nextLine(ADDRESS_POLL_MS);
     const input = line === undefined ? undefined : parseTypedLine(line);
     if (input === undefined || input.kind === "junk") continue;
-    const first = startLockedDialogue(input.kind === "text" ? input.text.toLowerCase() : "", view);
-    if (first !== undefined) await runDialogue(terminal, first, { step: advanceLockedDialogue, perform, signal });
-    // Unknown text does not repeat the menu on a serial line, because a device that echoes would then never stop.
-    if (first !== undefined || input.kind === "empty" || terminal.isScreen) displayed = undefined;
+    const dialogue = startLockedDialogue(input.kind === "text" ? input.text.toLowerCase() : "", view);
+    if (dialogue !== undefined) await runDialogue(terminal, dialogue, { perform, signal });
+    if ((input.kind === "text" && isKeyLike(input.text)) || input.kind === "empty" || terminal.isScreen)
+      displayed = undefined;
   }
 }
 

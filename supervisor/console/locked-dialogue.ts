@@ -1,20 +1,21 @@
-/** Renders the menu of a locked node, and holds the pure state machine for its actions. */
+/** The menu of a locked node, and the dialogues of its keys. */
 import type { UnlockSystemAnswer } from "../../api/encryption.ts";
 import type { Secret } from "../../lib/core/secret.ts";
+import { promptForHiddenKey } from "./recovery-key-dialogue.ts";
 import {
-  type DialogueInput,
-  type DialogueRequestResult,
-  type DialogueStep,
+  type Dialogue,
+  type Lines,
   type LocalResponse,
+  type LocalSender,
   NOTHING_CHANGED_MESSAGE,
-  endDialogue,
-  endDialogueAfterMismatch,
-  formatConfirmationPrompt,
+  confirm,
   formatForTerminal,
-  isCancelInput,
-  matchesTypedPhrase,
+  prompt,
+  promptUntil,
+  send,
+  typedText,
+  waitToBeStopped,
 } from "./dialogue.ts";
-import { parseTypedRecoveryKey, promptForHiddenKey } from "./recovery-key-dialogue.ts";
 
 /** What is known about a locked node. The name comes from the LUKS header, which anyone with the disk can change. */
 export interface LockedNodeView {
@@ -32,15 +33,7 @@ export type LockedRequest =
 
 export type LockedResponse = LocalResponse<"unlock", UnlockSystemAnswer> | LocalResponse<LeavingAction, unknown>;
 
-export type LockedDialogueState =
-  | { readonly at: "key"; readonly hasTpm2: boolean }
-  | { readonly at: "bind"; readonly key: Secret }
-  | { readonly at: "unlocking"; readonly hasTpm2: boolean }
-  | { readonly at: "confirm"; readonly words: string; readonly request: LockedRequest; readonly done: string }
-  /** Waits for systemd to stop the console. The menu reappears only if that does not happen. */
-  | { readonly at: "leaving" };
-
-export type LockedDialogueStep = DialogueStep<LockedDialogueState, LockedRequest>;
+const execute: LocalSender<LockedRequest, LockedResponse> = send;
 
 /** These limits keep the menu within 24 rows. */
 const MAX_NAME_LENGTH = 63;
@@ -59,7 +52,11 @@ export function renderLockedMenu(view: LockedNodeView): readonly string[] {
   const name = shortName(view);
   const addresses = view.addresses.length === 0 ? ["none yet"] : view.addresses.slice(0, MAX_ADDRESSES);
   return [
-    ...formatForTerminal(["Corium: this node is locked", `name: ${name}`]),
+    ...formatForTerminal([
+      "Corium: this node is locked",
+      `name: ${name}`,
+      "health: locked: the node needs its recovery key to start",
+    ]),
     ...formatForTerminal([`reason: ${view.reason}`]).slice(0, MAX_REASON_ROWS),
     ...formatForTerminal([
       ...addresses.map((address) => `address: ${address}`),
@@ -75,109 +72,70 @@ export function renderLockedMenu(view: LockedNodeView): readonly string[] {
   ];
 }
 
-/** Returns the first step of the action that belongs to a key of the menu, or undefined if there is none. */
-export function startLockedDialogue(key: string, view: LockedNodeView): LockedDialogueStep | undefined {
-  const name = shortName(view);
-  switch (key) {
-    case "u":
-      return promptForHiddenKey({ at: "key", hasTpm2: view.hasTpm2 }, []);
-    case "x":
-      if (!view.hasTpm2)
-        return endDialogue(
-          "cannot erase the node: no TPM 2 was found to bind the new partitions to",
-          "enable the TPM in the firmware setup, or install again from boot media",
-          NOTHING_CHANGED_MESSAGE,
-        );
-      return promptForConfirmation(`erase ${name}`, { do: "erase" }, "rebooting to erase the node", [
-        `this will ERASE ${name}: its k0s data, documents, keys and claim`,
-        "the recovery key cannot bring them back; the installed system is kept",
-        "data disks are not wiped, because a locked node cannot tell which are its own",
-      ]);
-    case "r":
-      return promptForConfirmation(name, { do: "reboot" }, "rebooting", ["this will reboot the machine"]);
-    case "o":
-      return promptForConfirmation(name, { do: "poweroff" }, "powering off", ["this will power off the machine"]);
-    default:
-      return undefined;
+/** Returns the dialogue that belongs to a key of the menu, or undefined if there is none. */
+export function startLockedDialogue(key: string, view: LockedNodeView): Dialogue<LockedRequest> | undefined {
+  if (key === "u") return unlock(view);
+  if (key === "x") return erase(view);
+  return key === "r" || key === "o" ? shutDown(view, key === "r") : undefined;
+}
+
+function* unlock({ hasTpm2 }: LockedNodeView): Dialogue<LockedRequest> {
+  for (let problem: Lines = []; ;) {
+    const key: Secret = yield* promptForHiddenKey(problem);
+    const bindToTpm = hasTpm2 && (yield* promptForBinding());
+    const unlocked = yield* execute({ do: "unlock", key, bindToTpm }, "unlocking");
+    if (unlocked.ok) return yield* leave("resume", ...describeUnlock(unlocked.json));
+    problem = unlocked.lines;
   }
 }
 
-export function advanceLockedDialogue(
-  state: LockedDialogueState,
-  input: DialogueInput<LockedResponse>,
-): LockedDialogueStep {
-  if (input.kind === "answer") return handleResponse(state, input.answer);
-  if (state.at === "leaving") return input.kind === "timeout" ? { lines: [] } : { state, lines: [] };
-  if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
-  switch (state.at) {
-    case "unlocking":
-      return { state, lines: [] };
-    case "key": {
-      const key = parseTypedRecoveryKey(input);
-      if (!key.ok) return promptForHiddenKey(state, key.error);
-      return state.hasTpm2 ? promptForBinding(key.value) : unlock(key.value, false, false);
-    }
-    case "bind": {
-      const bindToTpm = matchesTypedPhrase(input, "bind");
-      return bindToTpm || matchesTypedPhrase(input, "skip")
-        ? unlock(state.key, bindToTpm, true)
-        : promptForBinding(state.key, ["expected bind or skip, in lower case"]);
-    }
-    case "confirm":
-      if (!matchesTypedPhrase(input, state.words)) return endDialogueAfterMismatch(state.words);
-      return { state: { at: "leaving" }, lines: [state.done], request: state.request };
-  }
-}
-
-function handleResponse(
-  state: LockedDialogueState,
-  response: DialogueRequestResult<LockedResponse>,
-): LockedDialogueStep {
-  if (!response.ok) {
-    return state.at === "unlocking"
-      ? promptForHiddenKey({ at: "key", hasTpm2: state.hasTpm2 }, response.lines)
-      : endDialogue(...response.lines);
-  }
-  if (response.do !== "unlock") return { state, lines: [] };
-  const { isBoundToTpm, problem } = response.json;
-  return {
-    state: { at: "leaving" },
-    lines: formatForTerminal([
-      ...(problem === undefined ? [] : `warning: ${problem}`.split("\n")),
-      isBoundToTpm
-        ? "bound to the TPM: the next boot needs no key"
-        : "not bound to the TPM again: the next boot may need the recovery key",
-      "unlocked; the node is starting",
-    ]),
-    request: { do: "resume" },
-  };
-}
-
-const promptForBinding = (key: Secret, problem: readonly string[] = []): LockedDialogueStep => ({
-  state: { at: "bind", key },
-  lines: [
-    ...problem,
+function* promptForBinding(): Dialogue<never, boolean> {
+  const lines = [
     "one more question before the key is checked:",
     "bind the node to the TPM again, so that it boots without the key?",
     "  bind  if you know what changed, such as a firmware update or a new board",
     "  skip  if you do not, or if the change is temporary, such as Secure Boot",
     "        being off; binding trusts the machine as it is now",
     "type bind or skip, or q to go back:",
-  ],
-});
+  ];
+  const text = typedText(yield* prompt({ lines }));
+  return parseBinding(text) ?? (yield* promptUntil(["expected bind or skip, in lower case", ...lines], parseBinding));
+}
 
-const unlock = (key: Secret, bindToTpm: boolean, hasTpm2: boolean): LockedDialogueStep => ({
-  state: { at: "unlocking", hasTpm2 },
-  lines: ["unlocking"],
-  request: { do: "unlock", key, bindToTpm },
-});
+const parseBinding = (text: string): boolean | undefined =>
+  text === "bind" || text === "skip" ? text === "bind" : undefined;
 
-const promptForConfirmation = (
-  words: string,
-  request: LockedRequest,
-  done: string,
-  lines: readonly string[],
-): LockedDialogueStep => ({
-  state: { at: "confirm", words, request, done },
-  lines: formatForTerminal([...lines, formatConfirmationPrompt(words), "(or q to go back)"]),
-});
+const describeUnlock = ({ isBoundToTpm, problem }: UnlockSystemAnswer): Lines => [
+  ...(problem === undefined ? [] : `warning: ${problem}`.split("\n")),
+  isBoundToTpm
+    ? "bound to the TPM: the next boot needs no key"
+    : "not bound to the TPM again: the next boot may need the recovery key",
+  "unlocked; the node is starting",
+];
+
+function* erase(view: LockedNodeView): Dialogue<LockedRequest> {
+  if (!view.hasTpm2)
+    return [
+      "cannot erase the node: no TPM 2 was found to bind the new partitions to",
+      "enable the TPM in the firmware setup, or install again from boot media",
+      NOTHING_CHANGED_MESSAGE,
+    ];
+  const name = shortName(view);
+  yield* confirm(
+    `erase ${name}`,
+    `this will ERASE ${name}: its k0s data, documents, keys and claim`,
+    "the recovery key cannot bring them back; the installed system is kept",
+    "data disks are not wiped, because a locked node cannot tell which are its own",
+  );
+  return yield* leave("erase", "rebooting to erase the node");
+}
+
+function* shutDown(view: LockedNodeView, isReboot: boolean): Dialogue<LockedRequest> {
+  yield* confirm(shortName(view), `this will ${isReboot ? "reboot" : "power off"} the machine`);
+  return yield* isReboot ? leave("reboot", "rebooting") : leave("poweroff", "powering off");
+}
+
+function* leave(action: LeavingAction, ...lines: Lines): Dialogue<LockedRequest> {
+  const response = yield* execute({ do: action }, ...lines);
+  return response.ok ? yield* waitToBeStopped() : response.lines;
+}

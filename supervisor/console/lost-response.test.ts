@@ -2,21 +2,24 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { advancePowerOrRetryDialogue } from "./action-dialogue.ts";
-import { advanceArrayDialogue } from "./array-dialogue.ts";
-import type { DialogueInput } from "./dialogue.ts";
+import { Secret } from "../../lib/core/secret.ts";
+import { playInputs, responseInput } from "../../test/support/play-dialogue.ts";
+import { startPowerDialogue } from "./action-dialogue.ts";
+import { startAddressDialogue } from "./address-dialogue.ts";
+import { startRaidStartDialogue } from "./array-dialogue.ts";
+import type { Dialogue, DialogueInput } from "./dialogue.ts";
 import { createSocketApiCaller } from "./gather.ts";
-import { advanceInstallDialogue } from "./install-dialogue.ts";
-import { advanceMovedOrCloneDialogue } from "./moved-or-clone-dialogue.ts";
-import { advancePreviousDocumentDialogue } from "./previous-dialogue.ts";
-import { advanceSetTimeDialogue } from "./time-dialogue.ts";
-import { advanceUnlockDialogue } from "./unlock-dialogue.ts";
+import { startInstallDialogue } from "./install-dialogue.ts";
+import { startMovedOrCloneDialogue } from "./moved-or-clone-dialogue.ts";
+import { startPreviousDocumentDialogue } from "./previous-dialogue.ts";
+import { startSetTimeDialogue } from "./time-dialogue.ts";
+import { startUnlockDialogue } from "./unlock-dialogue.ts";
 
 const directory = mkdtempSync(`${tmpdir()}/corium-console-`);
 afterAll(() => rmSync(directory, { recursive: true }));
 
 /** Sends a change to a server that writes `reply` and closes the connection. Without a reply, there is no server. */
-async function sendChange(reply?: string): Promise<DialogueInput<never>> {
+async function sendChange(reply?: string): Promise<DialogueInput> {
   const unix = `${mkdtempSync(`${directory}/`)}/api.sock`;
   const server =
     reply === undefined ? undefined : Bun.listen({ unix, socket: { data: (socket) => void socket.end(reply) } });
@@ -29,19 +32,34 @@ async function sendChange(reply?: string): Promise<DialogueInput<never>> {
 const httpResponse = (status: number, body: string, length = body.length): string =>
   `HTTP/1.1 ${status} X\r\nContent-Length: ${length}\r\n\r\n${body}`;
 
-const sent = { at: "sent", name: "n1", done: "done", request: { is: "moved" } } as const;
-const DIALOGUES: readonly [string, (input: DialogueInput<never>) => { readonly lines: readonly string[] }, boolean][] =
+const disks = [{ path: "/dev/vda", ref: "/dev/vda", sizeBytes: 1, isAccepted: true, consent: "none", content: "" }];
+const plan = { fields: [], restarted: [], consequences: [] };
+const interfaces = [{ name: "eno1", kind: "physical" }];
+/** Each row has the inputs that lead to the change, and whether a refusal proves that nothing was changed. */
+const DIALOGUES: [string, (name: string) => Dialogue<unknown>, (string | DialogueInput)[], boolean][] = [
+  ["power and retry", startPowerDialogue, ["r", "n1"], true],
+  ["install", () => startInstallDialogue(new Secret("key", "")), [responseInput({ disks }), "1", "vda"], true],
   [
-    ["power and retry", (input) => advancePowerOrRetryDialogue(sent, input), true],
-    ["install", (input) => advanceInstallDialogue(sent, input), true],
-    ["unlock", (input) => advanceUnlockDialogue(sent, input), true],
-    ["previous document", (input) => advancePreviousDocumentDialogue(sent, input), true],
-    ["set time", (input) => advanceSetTimeDialogue(sent, input), false],
-    ["start array", (input) => advanceArrayDialogue(sent, input), false],
-    ["moved or clone", (input) => advanceMovedOrCloneDialogue(sent, input), false],
-  ];
+    "unlock",
+    startUnlockDialogue,
+    [responseInput({ storage: { volumes: [{ name: "v", state: "locked" }] } }), "key"],
+    true,
+  ],
+  ["previous document", startPreviousDocumentDialogue, [responseInput({}), responseInput(plan), "n1"], true],
+  ["address", (name) => startAddressDialogue(name, false), [responseInput({ interfaces }), "dhcp", "n1"], true],
+  ["set time", startSetTimeDialogue, [responseInput({ now: "" }), "2026-01-31 12:00", "n1"], false],
+  [
+    "start array",
+    startRaidStartDialogue,
+    [responseInput({ arrays: [{ name: "a", explanation: [] }] }), "start a"],
+    false,
+  ],
+  ["moved or clone", startMovedOrCloneDialogue, ["m", "moved n1"], false],
+];
 
-describe.each(DIALOGUES)("%s", (_, advance, reportsNoChange) => {
+describe.each(DIALOGUES)("%s", (_, start, inputs, reportsNoChange) => {
+  const advance = (response: DialogueInput) => playInputs(start("n1"), [...inputs, response]).last;
+
   test.each([
     ["a closed connection", ""],
     ["a truncated response", httpResponse(200, "{", 50)],

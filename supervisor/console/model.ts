@@ -10,6 +10,8 @@ export interface ConsoleView {
   readonly hostname: string;
   /** The node's addresses with their prefix length, excluding loopback and link-local addresses. */
   readonly addresses: readonly { readonly link: string; readonly address: string }[];
+  /** What the machine lacks to be on the site's network, such as `waiting for a carrier on eno1`. */
+  readonly awaitedNetwork?: string;
   /** The node's status. It is undefined while the API is unreachable, and `apiProblem` then gives the reason. */
   readonly node?: NodeAnswer;
   readonly apiProblem?: string;

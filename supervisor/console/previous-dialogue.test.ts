@@ -1,10 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import type { ApplyAnswer, PreviousAnswer } from "../../api/wire.ts";
-import { playInput, responseInput } from "../../test/support/play-dialogue.ts";
+import { playInputs, responseInput } from "../../test/support/play-dialogue.ts";
 import type { DialogueInput } from "./dialogue.ts";
-import type { PreviousDocumentDialogueStep } from "./previous-dialogue.ts";
-import { startPreviousDocumentDialogue, advancePreviousDocumentDialogue } from "./previous-dialogue.ts";
-import type { ConsoleApiRequest } from "./request.ts";
+import { startPreviousDocumentDialogue } from "./previous-dialogue.ts";
 
 const previous: PreviousAnswer = {
   document: "role: single\n",
@@ -27,12 +25,7 @@ const plan: ApplyAnswer = {
 };
 
 function playDialogue(inputs: readonly (string | DialogueInput)[]) {
-  const requests: ConsoleApiRequest[] = [];
-  let turn: PreviousDocumentDialogueStep = startPreviousDocumentDialogue("n1");
-  for (const each of inputs) {
-    turn = playInput(advancePreviousDocumentDialogue, turn, each);
-    if (turn.request !== undefined) requests.push(turn.request);
-  }
+  const { last: turn, requests } = playInputs(startPreviousDocumentDialogue("n1"), inputs);
   return { turn, applied: requests.filter(({ path }) => path === "/v1/config") };
 }
 
@@ -63,10 +56,10 @@ describe("reapplying the previous document", () => {
     const refusal: DialogueInput = { kind: "answer", answer: { ok: false, lines: ["refused: immutable"] } };
     for (const before of [[], [responseInput(previous)], [responseInput(previous), responseInput(plan), "n1"]]) {
       const { turn } = playDialogue([...before, refusal]);
-      expect([turn.state, turn.lines]).toEqual([undefined, ["refused: immutable", "nothing was changed"]]);
+      expect([turn.isFinal, turn.lines]).toEqual([true, ["refused: immutable", "nothing was changed"]]);
     }
     const same = playDialogue([responseInput(previous), responseInput({ ...plan, status: "unchanged" })]).turn;
-    expect([same.state, same.lines[1]]).toEqual([undefined, "the node already runs the same configuration"]);
+    expect([same.isFinal, same.lines[1]]).toEqual([true, "the node already runs the same configuration"]);
   });
 
   test("does not claim that nothing changed when a failed apply may have started", () => {
@@ -75,8 +68,8 @@ describe("reapplying the previous document", () => {
       answer: { ok: false, lines: ["the API does not answer"], isOperationStarted: true },
     };
     const sent = playDialogue([responseInput(previous), responseInput(plan), "n1", lost]).turn;
-    expect([sent.state, sent.lines]).toEqual([
-      undefined,
+    expect([sent.isFinal, sent.lines]).toEqual([
+      true,
       [
         "the API does not answer",
         "the result is unknown: the request may have run",

@@ -38,7 +38,7 @@ test("the console treats a node as blank only if its API reports no claim, docum
       host: fakeEncryptedHost({}, { [paths.bootFacts]: JSON.stringify(ENCRYPTED_BOOT) }),
       paths,
       get: async () => (changes === undefined ? { problem: "not responding yet" } : { text }),
-      addresses: async () => [],
+      network: async () => ({ addresses: [] }),
       events: async () => [],
       version: "0.1.0",
     });

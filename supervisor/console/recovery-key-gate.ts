@@ -5,7 +5,7 @@ import type { Secret } from "../../lib/core/secret.ts";
 import { readSystemVolumeHeader } from "../../luks/system/header.ts";
 import { testSystemCredential } from "../../luks/system/volumes.ts";
 import { type DialogueRequestResult, toDialogueFailure } from "./dialogue.ts";
-import { advanceRecoveryKeyDialogue, startRecoveryKeyDialogue } from "./recovery-key-dialogue.ts";
+import { startRecoveryKeyDialogue } from "./recovery-key-dialogue.ts";
 import { type DialogueTerminal, runDialogue } from "./run-dialogue.ts";
 
 export interface RecoveryKeyPolicyInput {
@@ -50,6 +50,6 @@ export async function promptForRecoveryKey(
     isAccepted = tested.ok;
     return tested.ok ? { ok: true, json: undefined } : toDialogueFailure(tested.error);
   };
-  await runDialogue(terminal, startRecoveryKeyDialogue(), { step: advanceRecoveryKeyDialogue, perform, signal });
+  await runDialogue(terminal, startRecoveryKeyDialogue(), { perform, signal });
   return isAccepted;
 }

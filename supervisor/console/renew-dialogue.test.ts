@@ -2,9 +2,9 @@ import { expect, test } from "bun:test";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { InstallationWithRenewalPlan } from "../first-boot/renew-system.ts";
-import { playInput, responseInput } from "../../test/support/play-dialogue.ts";
+import { playInputs, responseInput } from "../../test/support/play-dialogue.ts";
 import type { DialogueInput } from "./dialogue.ts";
-import { startOsRenewalDialogue, type RenewDialogueRequest, advanceOsRenewalDialogue } from "./renew-dialogue.ts";
+import { startOsRenewalDialogue } from "./renew-dialogue.ts";
 
 const offer = (node: string): InstallationWithRenewalPlan => ({
   disks: `the disk of ${node}`,
@@ -16,14 +16,8 @@ const refused: InstallationWithRenewalPlan = {
 };
 
 function playDialogue(offers: readonly InstallationWithRenewalPlan[], ...inputs: readonly (string | DialogueInput)[]) {
-  const requests: RenewDialogueRequest[] = [];
-  let turn = startOsRenewalDialogue();
-  for (const each of [responseInput(offers), ...inputs]) {
-    if (turn.state === undefined) break;
-    turn = playInput(advanceOsRenewalDialogue, turn, each);
-    if (turn.request !== undefined) requests.push(turn.request);
-  }
-  return { lines: turn.lines, requests };
+  const { last, requests } = playInputs(startOsRenewalDialogue(), [responseInput(offers), ...inputs]);
+  return { lines: last.lines, requests: requests.slice(1) };
 }
 
 test("renews the displayed node only after the confirmation phrase is typed", () => {

@@ -1,19 +1,17 @@
-/**
- * Pure state machine for the key `w` in the rescue menu of the boot media. The operator picks an installed node to
- * renew (replace its system and keep its data), sees the old and new release, and confirms.
- */
+/** The dialogue for `w` in the rescue menu of the boot media, which replaces a node's system and keeps its data. */
 import { formatWarningLine } from "../node/bootstrap-status.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { InstallationWithRenewalPlan, OsRenewalResult } from "../first-boot/renew-system.ts";
-import type { DialogueInput, DialogueStep, LocalResponse } from "./dialogue.ts";
 import {
-  formatConfirmationPrompt,
-  isCancelInput,
-  matchesTypedPhrase,
+  type Dialogue,
+  type Lines,
+  type LocalResponse,
+  type LocalSender,
   NOTHING_CHANGED_MESSAGE,
-  endDialogue,
-  endDialogueAfterMismatch,
-  formatForTerminal,
+  chooseOne,
+  confirm,
+  promptForNumber,
+  send,
 } from "./dialogue.ts";
 
 export type RenewDialogueRequest =
@@ -22,82 +20,35 @@ export type RenewDialogueRequest =
 export type RenewDialogueResponse =
   LocalResponse<"list", readonly InstallationWithRenewalPlan[]> | LocalResponse<"renew", OsRenewalResult>;
 
-type RenewDialogueState =
-  | { readonly at: "looking" }
-  | { readonly at: "choosing"; readonly offers: readonly InstallationWithRenewalPlan[] }
-  | { readonly at: "confirm"; readonly words: string; readonly request: RenewDialogueRequest }
-  | { readonly at: "sent" };
+const execute: LocalSender<RenewDialogueRequest, RenewDialogueResponse> = send;
 
-export type OsRenewalDialogueStep = DialogueStep<RenewDialogueState, RenewDialogueRequest>;
-
-export const startOsRenewalDialogue = (): OsRenewalDialogueStep => ({
-  state: { at: "looking" },
-  lines: ["searching for Corium installations"],
-  request: { do: "list" },
-});
-
-export function advanceOsRenewalDialogue(
-  state: RenewDialogueState,
-  input: DialogueInput<RenewDialogueResponse>,
-): OsRenewalDialogueStep {
-  if (input.kind === "answer") {
-    const { answer } = input;
-    if (!answer.ok) return endDialogue(...answer.lines);
-    return answer.do === "list" ? promptForInstallation(answer.json) : reportOutcome(answer.json);
-  }
-  if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
-  switch (state.at) {
-    case "looking":
-    case "sent":
-      return { state, lines: [] };
-    case "choosing": {
-      const offer = state.offers.find((_, at) => matchesTypedPhrase(input, String(at + 1)));
-      return offer === undefined ? promptForInstallation(state.offers) : promptForConfirmation(offer);
-    }
-    case "confirm":
-      if (!matchesTypedPhrase(input, state.words)) return endDialogueAfterMismatch(state.words);
-      return { state: { at: "sent" }, lines: ["renewing"], request: state.request };
-  }
-}
-
-function promptForInstallation(offers: readonly InstallationWithRenewalPlan[]): OsRenewalDialogueStep {
-  const [first, ...more] = offers;
-  if (first === undefined) return endDialogue("no Corium installation found", NOTHING_CHANGED_MESSAGE);
-  if (more.length === 0) return promptForConfirmation(first);
-  return {
-    state: { at: "choosing", offers },
-    lines: formatForTerminal([
-      "which installation do you want to renew?",
-      ...offers.map(({ disks, plan }, at) => `  ${at + 1}  ${plan.ok ? plan.value.node : "(refused)"} on ${disks}`),
-      "type its number, or q to go back:",
-    ]),
-  };
-}
-
-function promptForConfirmation({ disks, plan }: InstallationWithRenewalPlan): OsRenewalDialogueStep {
+export function* startOsRenewalDialogue(): Dialogue<RenewDialogueRequest> {
+  const offers = yield* execute({ do: "list" }, "searching for Corium installations");
+  if (!offers.ok) return offers.lines;
+  const { disks, plan } = yield* chooseOne(
+    offers.json,
+    "no Corium installation found",
+    promptForNumber("which installation do you want to renew?", offers.json, describeOffer),
+  );
   if (!plan.ok)
-    return endDialogue(
+    return [
       `cannot renew the installation on ${disks}:`,
       ...formatError(plan.error).split("\n"),
       NOTHING_CHANGED_MESSAGE,
-    );
+    ];
   const { installation, node, summary } = plan.value;
-  const words = `renew ${node}`;
-  return {
-    state: { at: "confirm", words, request: { do: "renew", installation, agreed: summary } },
-    lines: formatForTerminal([
-      "this will replace the system; the claim, state and data are kept",
-      ...summary,
-      formatConfirmationPrompt(words),
-      "(or q to go back)",
-    ]),
-  };
+  yield* confirm(`renew ${node}`, "this will replace the system; the claim, state and data are kept", ...summary);
+  const renewed = yield* execute({ do: "renew", installation, agreed: summary }, "renewing");
+  return renewed.ok ? describeOutcome(renewed.json) : renewed.lines;
 }
 
-function reportOutcome({ node, isChanged, isBootOrderChanged, warning }: OsRenewalResult): OsRenewalDialogueStep {
+const describeOffer = ({ disks, plan }: InstallationWithRenewalPlan): string =>
+  `${plan.ok ? plan.value.node : "(refused)"} on ${disks}`;
+
+function describeOutcome({ node, isChanged, isBootOrderChanged, warning }: OsRenewalResult): Lines {
   const warnings = warning === undefined ? [] : formatWarningLine(warning).split("\n");
-  if (isChanged) return endDialogue(`${node} was renewed; remove the boot media and reboot the machine`, ...warnings);
+  if (isChanged) return [`${node} was renewed; remove the boot media and reboot the machine`, ...warnings];
   const changes =
     isBootOrderChanged === true ? "its disk is now first in the UEFI boot order" : NOTHING_CHANGED_MESSAGE;
-  return endDialogue(`${node} already has this release`, changes, ...warnings);
+  return [`${node} already has this release`, changes, ...warnings];
 }

@@ -2,20 +2,18 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { createSocketApiCaller } from "./gather.ts";
-import type { ApiRequest, ResponseTo } from "./request.ts";
+import { type ApiDialogue, type ApiRequest, queryApi } from "./request.ts";
 
-test("a response repeats the method and path of its request, also if the console stops waiting for it", async () => {
+test("the response to a long request is empty if the console stops waiting for it", async () => {
   const directory = mkdtempSync(`${tmpdir()}/corium-console-`);
   const unix = `${directory}/api.sock`;
   const server = Bun.serve({ unix, fetch: () => Response.json({ status: "reconciled" }) });
   const apply = { method: "POST", path: "/v1/config", body: { document: "" }, isLong: true } as const;
-  const tag = { ok: true, method: "POST", path: "/v1/config", isLong: true } as const;
   try {
     const patientCall = createSocketApiCaller(unix, () => new Promise(() => undefined));
     const impatientCall = createSocketApiCaller(unix, async () => undefined);
-    expect(await patientCall({ method: "GET", path: "/v1/node" })).toMatchObject({ method: "GET", path: "/v1/node" });
-    expect(await patientCall(apply)).toEqual({ ...tag, json: { status: "reconciled" } });
-    expect(await impatientCall(apply)).toEqual({ ...tag, json: {} });
+    expect(await patientCall(apply)).toEqual({ ok: true, json: { status: "reconciled" } });
+    expect(await impatientCall(apply)).toEqual({ ok: true, json: {} });
   } finally {
     await server.stop(true);
     rmSync(directory, { recursive: true });
@@ -34,6 +32,7 @@ export const INVALID_REQUESTS: readonly Request[] = [
   { method: "POST", path: "/v1/time", body: { time: 0 } },
 ];
 
-export const readClock = (response: ResponseTo<Request>): unknown =>
-  // @ts-expect-error Only the response to setTime has this field.
-  response.method === "GET" ? response.json.synchronized : undefined;
+export function* readClock(): ApiDialogue<unknown> {
+  // @ts-expect-error Only the response to getTime has this field.
+  return (yield* queryApi({ method: "GET", path: "/v1/node" }, "")).synchronized;
+}

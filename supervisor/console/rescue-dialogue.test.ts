@@ -2,10 +2,9 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import type { RescueFilesystem } from "../operations/rescue-filesystems.ts";
 import type { RescueTargetSystem, RescueInspection } from "../operations/rescue.ts";
-import { playInput, responseInput } from "../../test/support/play-dialogue.ts";
-import type { DialogueInput } from "./dialogue.ts";
-import type { RescueMenuRequest, RescueMenuStep } from "./rescue-dialogue.ts";
-import { startRescueMenu, advanceRescueMenu } from "./rescue-dialogue.ts";
+import { playInputs, responseInput } from "../../test/support/play-dialogue.ts";
+import { type DialogueInput, advanceDialogue } from "./dialogue.ts";
+import { startRescueMenu } from "./rescue-dialogue.ts";
 import { parseTypedLine } from "./typed-line.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -31,12 +30,8 @@ const inspection = (more: Partial<RescueInspection> = {}): RescueInspection => (
 });
 
 function playDialogue(inputs: readonly (string | DialogueInput)[], machine = inspection()) {
-  const requests: RescueMenuRequest[] = [];
-  let turn: RescueMenuStep = playInput(advanceRescueMenu, startRescueMenu(), responseInput(machine));
-  for (const each of inputs) {
-    turn = playInput(advanceRescueMenu, turn, each);
-    if (turn.request !== undefined) requests.push(turn.request);
-  }
+  const played = playInputs(startRescueMenu(), [responseInput(machine), ...inputs]);
+  const [turn, requests] = [played.last, played.requests.slice(1)];
   return { turn, requests, changes: requests.filter(({ do: what }) => what !== "look" && what !== "volumes") };
 }
 
@@ -52,6 +47,7 @@ describe("the rescue menu", () => {
     const { lines } = playDialogue([], inspection({ problems: ["e2fsck could not repair the data partition"] })).turn;
     expect(lines).toEqual([
       "Corium rescue menu",
+      "health: stopped: the node does not run while this menu is open",
       `system: n1 on ${disk}`,
       "address: eth0 10.0.2.15/24",
       "problem: e2fsck could not repair the data partition",
@@ -170,8 +166,8 @@ describe("the rescue menu", () => {
 
   test("still shows the menu when inspecting the machine fails", () => {
     const inspectionFailure: DialogueInput = { kind: "answer", answer: { ok: false, lines: ["lsblk failed"] } };
-    const { state: next, lines } = playInput(advanceRescueMenu, startRescueMenu(), inspectionFailure);
-    expect([next?.at, lines.includes("problem: lsblk failed")]).toEqual(["menu", true]);
+    const { lines } = playInputs(startRescueMenu(), [inspectionFailure]).last;
+    expect([lines[0], lines.includes("problem: lsblk failed")]).toEqual(["Corium rescue menu", true]);
   });
 
   test("ignores timeouts and line noise in the menu, and never makes a change from random input", () => {
@@ -182,21 +178,20 @@ describe("the rescue menu", () => {
     );
     fc.assert(
       fc.property(fc.array(noise, { maxLength: 25 }), (lines) => {
-        let turn: RescueMenuStep = startRescueMenu();
+        const menu = startRescueMenu();
+        let turn = advanceDialogue(menu);
         for (const line of lines) {
-          if (turn.request?.do === "look" && turn.state !== undefined)
-            turn = playInput(advanceRescueMenu, turn, responseInput(inspection()));
-          if (turn.request?.do === "volumes" && turn.state !== undefined)
-            turn = playInput(advanceRescueMenu, turn, responseInput(["v"]));
-          const isKeyAsked = turn.state?.at === "key";
-          if (turn.state === undefined) throw new Error("the menu never ends by itself");
-          turn = advanceRescueMenu(turn.state, parseTypedLine(line));
+          if (turn.request?.do === "look") turn = advanceDialogue(menu, responseInput(inspection()));
+          if (turn.request?.do === "volumes") turn = advanceDialogue(menu, responseInput(["v"]));
+          if (turn.request !== undefined) return;
+          const isKeyAsked = turn.isHidden;
+          turn = advanceDialogue(menu, parseTypedLine(line));
+          expect(turn.isFinal).toBeUndefined();
           for (const shown of turn.lines) expect(shown).toMatch(/^[ -~]{0,80}$/);
           const what = turn.request?.do;
           if (what === "unlock") expect(isKeyAsked).toBe(true);
           else if (what !== undefined && what !== "look" && what !== "volumes")
             expect(line.trim()).toMatch(/^(n1|vda8)$/);
-          if (turn.state?.at === "sent") return;
         }
       }),
     );

@@ -29,14 +29,9 @@ import { runDialogue } from "./run-dialogue.ts";
 import { type DialogueRequestResult, formatForTerminal, toDialogueFailure, toLocalResponse } from "./dialogue.ts";
 import { isRecoveryKeyRequired, promptForRecoveryKey } from "./recovery-key-gate.ts";
 import { guardRescueRequests } from "./rescue-guard.ts";
-import {
-  startOsRenewalDialogue,
-  type RenewDialogueRequest,
-  type RenewDialogueResponse,
-  advanceOsRenewalDialogue,
-} from "./renew-dialogue.ts";
+import { startOsRenewalDialogue, type RenewDialogueRequest, type RenewDialogueResponse } from "./renew-dialogue.ts";
 import type { RescueMenuRequest, RescueMenuResponse } from "./rescue-dialogue.ts";
-import { startRescueMenu, advanceRescueMenu } from "./rescue-dialogue.ts";
+import { startRescueMenu } from "./rescue-dialogue.ts";
 import { createLineBufferedTerminal } from "./terminal.ts";
 import { runWithTty, type Tty } from "./tty.ts";
 
@@ -74,7 +69,6 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
   const execute = async (request: RescueMenuRequest): Promise<DialogueRequestResult<RescueMenuResponse>> => {
     if (request.do !== "ask-about-renewal") return executeRescueRequest(rescue, request);
     await runDialogue(terminal, startOsRenewalDialogue(), {
-      step: advanceOsRenewalDialogue,
       perform: (renewRequest) => executeRenewRequest(live, renewRequest),
       signal: io.signal,
     });
@@ -84,8 +78,7 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
     isKeyRequired: () => isRecoveryKeyRequired({ host, paths, boot, isBlank: rescue.isBlank }),
     promptForKey: () => promptForRecoveryKey({ host, terminal, signal: io.signal }, boot),
   });
-  while (!io.signal.aborted)
-    await runDialogue(terminal, startRescueMenu(), { step: advanceRescueMenu, perform, signal: io.signal });
+  while (!io.signal.aborted) await runDialogue(terminal, startRescueMenu(), { perform, signal: io.signal });
 }
 
 async function openState(

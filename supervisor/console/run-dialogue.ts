@@ -1,12 +1,10 @@
 /** Runs a dialogue on a terminal: displays each step, executes its request, and waits for a line of input. */
-import type { DialogueRequestResult, DialogueInput, DialogueResponse, DialogueStep } from "./dialogue.ts";
-import { DIALOGUE_INPUT_TIMEOUT_MS } from "./dialogue.ts";
+import { type Dialogue, type DialogueRequestResult, DIALOGUE_INPUT_TIMEOUT_MS, advanceDialogue } from "./dialogue.ts";
 import { parseTypedLine } from "./typed-line.ts";
 import { CLEAR_SCREEN_AND_SCROLLBACK, renderSerialOutput, renderFullRepaint } from "./writer.ts";
 
-export interface DialogueHandlers<S, R, Response extends DialogueResponse> {
-  readonly step: (state: S, input: DialogueInput<Response>) => DialogueStep<S, R>;
-  readonly perform: (request: R) => Promise<DialogueRequestResult<Response>>;
+interface DialogueHandlers<R> {
+  readonly perform: (request: R) => Promise<DialogueRequestResult>;
   readonly signal?: AbortSignal;
 }
 
@@ -23,14 +21,14 @@ export interface DialogueTerminal {
 
 const ROWS = 23;
 
-export async function runDialogue<S, R, Response extends DialogueResponse>(
+export async function runDialogue<R>(
   terminal: DialogueTerminal,
-  first: DialogueStep<S, R>,
-  { step, perform, signal }: DialogueHandlers<S, R, Response>,
+  dialogue: Dialogue<R>,
+  { perform, signal }: DialogueHandlers<R>,
 ): Promise<void> {
-  let current = first;
+  let current = advanceDialogue(dialogue);
   while (signal?.aborted !== true) {
-    const hasFinalMessage = current.state === undefined && current.lines.length > 0;
+    const hasFinalMessage = current.isFinal === true && current.lines.length > 0;
     // On a screen, the final message would be overwritten immediately, so the dialogue waits for Enter.
     const lines =
       hasFinalMessage && terminal.isScreen ? [...current.lines, "", "press Enter to go back"] : current.lines;
@@ -39,14 +37,14 @@ export async function runDialogue<S, R, Response extends DialogueResponse>(
     if (lines.length > 0) {
       await terminal.write(terminal.isScreen ? renderFullRepaint(lines.slice(-ROWS)) : renderSerialOutput(lines));
     }
-    const { state, request } = current;
-    if (state === undefined) {
+    const { isFinal, request } = current;
+    if (isFinal === true) {
       terminal.forget();
       if (hasFinalMessage && terminal.isScreen) await terminal.nextLine(DIALOGUE_INPUT_TIMEOUT_MS);
       return;
     }
     if (request !== undefined) {
-      current = step(state, { kind: "answer", answer: await perform(request) });
+      current = advanceDialogue(dialogue, { kind: "answer", answer: await perform(request) });
       continue;
     }
     // Input that was typed or pasted before the prompt appeared must not count as the reply.
@@ -54,6 +52,6 @@ export async function runDialogue<S, R, Response extends DialogueResponse>(
     const line = canPrompt ? await terminal.nextLine(current.timeoutMs ?? DIALOGUE_INPUT_TIMEOUT_MS) : undefined;
     if (current.isHidden === true) await terminal.setEcho(true);
     if (current.showsSecret === true) await terminal.write(CLEAR_SCREEN_AND_SCROLLBACK);
-    current = step(state, line === undefined ? { kind: "timeout" } : parseTypedLine(line));
+    current = advanceDialogue(dialogue, line === undefined ? { kind: "timeout" } : parseTypedLine(line));
   }
 }

@@ -1,22 +1,14 @@
 import { expect, test } from "bun:test";
-import { playInput, responseInput } from "../../test/support/play-dialogue.ts";
+import { playInputs, responseInput } from "../../test/support/play-dialogue.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { createStatusTestHost, createTestStatusService, markBootstrapped } from "../../test/support/status-fixture.ts";
 import { CLOCK_SUSPECT_PATH } from "../node/clock-problem.ts";
 import type { DialogueInput } from "./dialogue.ts";
 import { renderKeyHelpLine, renderStatusLines } from "./frame.ts";
-import type { SetTimeDialogueStep } from "./time-dialogue.ts";
-import { startSetTimeDialogue, advanceSetTimeDialogue } from "./time-dialogue.ts";
+import { startSetTimeDialogue } from "./time-dialogue.ts";
 
-function playDialogue(inputs: readonly (string | DialogueInput)[]): readonly SetTimeDialogueStep[] {
-  let turn = startSetTimeDialogue("n1");
-  const turns = [turn];
-  for (const each of inputs) {
-    turn = playInput(advanceSetTimeDialogue, turn, each);
-    turns.push(turn);
-  }
-  return turns;
-}
+const playDialogue = (inputs: readonly (string | DialogueInput)[]) =>
+  playInputs(startSetTimeDialogue("n1"), inputs).steps;
 const wrongClockResponse = responseInput({ now: "1970-01-01T00:03:00.000Z", synchronized: false });
 
 test("sets the clock to a time typed at the console", () => {
@@ -25,7 +17,7 @@ test("sets the clock to a time typed at the console", () => {
   expect(turns[1]?.lines[0]).toBe("the clock reads 1970-01-01 00:03 UTC and is not synchronized by NTP");
   expect(turns[2]?.lines).toContain("type: n1");
   expect(turns[3]?.request).toEqual({ method: "POST", path: "/v1/time", body: { time: "2026-12-24T21:30:00.000Z" } });
-  expect([turns[4]?.state, turns[4]?.lines]).toEqual([undefined, ["the clock is now 2026-12-24 21:30 UTC"]]);
+  expect([turns[4]?.isFinal, turns[4]?.lines]).toEqual([true, ["the clock is now 2026-12-24 21:30 UTC"]]);
 });
 
 test("prompts again for an invalid time, and sets nothing if the wrong name is typed", () => {
@@ -37,17 +29,20 @@ test("prompts again for an invalid time, and sets nothing if the wrong name is t
     "2026-12-24 25:00",
     "2026-12-24 21:30 CET",
   ]) {
-    expect([typed, playDialogue([wrongClockResponse, typed]).at(-1)?.state?.at]).toEqual([typed, "time"]);
+    expect([typed, playDialogue([wrongClockResponse, typed]).at(-1)?.lines[1]]).toEqual([
+      typed,
+      expect.stringContaining("type the correct time"),
+    ]);
   }
   for (const inputs of [["q"], ["2026-12-24 21:30", "n2"], ["2026-12-24 21:30", "q"]]) {
     const last = playDialogue([wrongClockResponse, ...inputs]).at(-1);
-    expect([last?.state, last?.request, last?.lines.at(-1)]).toEqual([undefined, undefined, "nothing was changed"]);
+    expect([last?.isFinal, last?.request, last?.lines.at(-1)]).toEqual([true, undefined, "nothing was changed"]);
   }
 });
 
 test("leaves a synchronized clock alone, but can revoke a previously confirmed later time", () => {
   const now = "2026-12-24T21:30:00.000Z";
-  expect(playDialogue([responseInput({ now, synchronized: true })]).at(-1)?.state).toBeUndefined();
+  expect(playDialogue([responseInput({ now, synchronized: true })]).at(-1)?.isFinal).toBe(true);
   const turns = playDialogue([responseInput({ now, synchronized: true, latest: "2031-01-01T00:00:00.000Z" }), "n1"]);
   expect(turns[1]?.lines.join(" ")).toContain("2031-01-01 00:00 UTC");
   expect(turns[2]?.request).toEqual({ method: "POST", path: "/v1/time", body: { time: now } });
@@ -62,7 +57,7 @@ test("offers the set-time key while a wrong clock blocks the first boot", () => 
   } as const;
   expect(renderKeyHelpLine({ ...view, bootstrap })).toContain(" s set time,");
   expect(renderKeyHelpLine({ ...view, bootstrap })).toHaveLength(
-    "keys: l log, d disks, n network, s set time, t retry, p power, Enter".length,
+    "keys: l log, d disks, n network, s set time, t retry, p power, ? all".length,
   );
   expect(renderKeyHelpLine(view)).not.toContain("set time");
 });

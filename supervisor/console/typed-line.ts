@@ -28,3 +28,9 @@ export function parseTypedLine(line: string): TypedLine {
   if (text.length > MAX_LINE_LENGTH || !/^[ -~]+$/.test(text)) return { kind: "junk" };
   return { kind: "text", text };
 }
+
+/**
+ * Returns true for a short word such as `?` or `help`. Other unknown text gets no reply, because a device that echoes
+ * the console's own lines would then never stop.
+ */
+export const isKeyLike = (text: string): boolean => /^\S{1,5}$/.test(text);

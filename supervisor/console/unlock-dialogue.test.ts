@@ -1,17 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { playInput, responseInput, withFakeResponses } from "../../test/support/play-dialogue.ts";
+import { playInputs, responseInput } from "../../test/support/play-dialogue.ts";
 import type { DialogueRequestResult, DialogueInput } from "./dialogue.ts";
 import { runDialogue, type DialogueTerminal } from "./run-dialogue.ts";
-import type { UnlockDialogueStep } from "./unlock-dialogue.ts";
-import { startUnlockDialogue, advanceUnlockDialogue } from "./unlock-dialogue.ts";
+import { startUnlockDialogue } from "./unlock-dialogue.ts";
 
-function playDialogue(inputs: readonly (string | DialogueInput)[]): UnlockDialogueStep {
-  let turn: UnlockDialogueStep = startUnlockDialogue();
-  for (const each of inputs) {
-    turn = playInput(advanceUnlockDialogue, turn, each);
-  }
-  return turn;
-}
+const playDialogue = (inputs: readonly (string | DialogueInput)[]) => playInputs(startUnlockDialogue(), inputs).last;
 const node = (states: Readonly<Record<string, string>>): DialogueInput =>
   responseInput({ storage: { volumes: Object.entries(states).map(([name, state]) => ({ name, state })) } });
 
@@ -30,8 +23,8 @@ describe("unlock", () => {
   test("selects one of several locked volumes by name", () => {
     const both = node({ vault: "locked", attic: "locked" });
     expect(playDialogue([both]).isHidden).toBeUndefined();
-    expect(playDialogue([both, "cellar"]).state).toEqual({ at: "choosing", names: ["vault", "attic"] });
-    expect(playDialogue([both, "attic"]).state).toEqual({ at: "typing", name: "attic" });
+    expect(playDialogue([both, "cellar"]).lines.slice(0, 3)).toEqual(["locked volumes:", "  vault", "  attic"]);
+    expect(playDialogue([both, "attic"]).lines[0]).toContain("key for volume attic");
   });
 
   test("sends no request when no volume is locked or the operator cancels", () => {
@@ -41,7 +34,7 @@ describe("unlock", () => {
       [responseInput({ storage: {} })],
     ]) {
       const last = playDialogue(inputs);
-      expect([last.state, last.request, last.lines.at(-1)]).toEqual([undefined, undefined, "nothing was changed"]);
+      expect([last.isFinal, last.request, last.lines.at(-1)]).toEqual([true, undefined, "nothing was changed"]);
     }
   });
 
@@ -87,7 +80,7 @@ describe("on a terminal", () => {
       const json = request.body === undefined ? { storage: { volumes: [{ name: "v", state: "locked" }] } } : {};
       return { ok: true, json: { boundAnew: false, problems: [], ...json } };
     };
-    await runDialogue(terminal, startUnlockDialogue(), withFakeResponses(advanceUnlockDialogue, perform));
+    await runDialogue(terminal, startUnlockDialogue(), { perform });
     return { echo, asked };
   }
 

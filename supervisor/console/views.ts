@@ -1,16 +1,33 @@
 /** Read-only detail views. Each one belongs to a console key and renders an API response as plain lines. */
+import { formatNetworkLines } from "../../api/messages/network.ts";
+import type { NetworkAnswer } from "../../api/network.ts";
+import { parseK0sLogLine } from "../../k0s/log-line.ts";
 import type { ConfigStatusAnswer, DiskAnswer, LogLine, NodeAnswer } from "../../api/wire.ts";
 import type { LocalApiGetter } from "./gather.ts";
 import { formatVipHolder, toPrintableAscii } from "./frame.ts";
 
 type DetailView = (get: LocalApiGetter) => Promise<readonly string[]>;
 
+const LOG_LINES = 15;
+const MAX_LOG_LINE_LENGTH = 300;
+
 const views: Readonly<Record<string, DetailView>> = {
   l: async (get) => {
-    const text = await fetchText(get, "/v1/logs?unit=corium-bootstrap.service&lines=18");
+    const text = await fetchText(get, "/v1/logs?boot=current&level=warning&lines=100");
     if (typeof text !== "string") return text.lines;
-    const lines = parseNdjson<LogLine>(text).map((line) => `${line.at.slice(11, 19)} ${line.message}`);
-    return ["log of corium-bootstrap:", ...(lines.length === 0 ? ["no entries yet"] : lines)];
+    const entries = parseNdjson<LogLine>(text).map((line) => ({
+      time: line.at.slice(11, 19),
+      message: `${line.unit.replace(/\.service$/, "")}: ${parseK0sLogLine(line).text}`.slice(0, MAX_LOG_LINE_LENGTH),
+    }));
+    // A unit that repeats one warning must not push the others out.
+    const lines = entries
+      .filter((entry) => entries.findLast(({ message }) => message === entry.message) === entry)
+      .slice(-LOG_LINES)
+      .map(({ time, message }) => `${time} ${message}`);
+    return [
+      "recent warnings of all units and the kernel (UTC):",
+      ...(lines.length === 0 ? ["none in this boot"] : lines),
+    ];
   },
   d: async (get) => {
     const text = await fetchText(get, "/v1/disks");
@@ -26,11 +43,13 @@ const views: Readonly<Record<string, DetailView>> = {
     ];
   },
   n: async (get) => {
-    const text = await fetchText(get, "/v1/node");
-    if (typeof text !== "string") return text.lines;
+    const [network, text] = await Promise.all([fetchText(get, "/v1/network?check=true"), fetchText(get, "/v1/node")]);
+    const site = typeof network === "string" ? formatNetworkLines(JSON.parse(network) as NetworkAnswer) : network.lines;
+    if (typeof text !== "string") return typeof network === "string" ? ["network:", ...site, ...text.lines] : site;
     const node = JSON.parse(text) as NodeAnswer;
     return [
       "network:",
+      ...site,
       ...node.overlay.flatMap((link) => [
         `${link.name} ${link.up ? "up" : "down"} ${link.addresses.join(" ")} public key ${link.publicKey ?? "unknown"}`,
         ...link.peers.flatMap((peer) => [
@@ -39,7 +58,6 @@ const views: Readonly<Record<string, DetailView>> = {
         ]),
       ]),
       ...(node.ha === undefined ? [] : [`virtual IP ${node.ha.vip}${formatVipHolder(node.ha)}`]),
-      ...(node.overlay.length === 0 && node.ha === undefined ? ["no overlay or virtual IP is configured"] : []),
     ];
   },
   c: async (get) => {
@@ -49,8 +67,6 @@ const views: Readonly<Record<string, DetailView>> = {
     return [`configuration: ${status.state}`, ...status.reasons.map((reason) => `  ${reason.message}`)];
   },
 };
-
-export const DETAIL_VIEW_KEYS: readonly string[] = Object.keys(views);
 
 /** Fetches and renders the detail view for a console key. Returns undefined if the key has no view. */
 export async function loadConsoleDetailView(key: string, get: LocalApiGetter): Promise<readonly string[] | undefined> {

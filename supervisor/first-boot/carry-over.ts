@@ -9,7 +9,7 @@ import type { InstallStateCopier } from "../../provision/install/run-steps.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { seedHostnamePath } from "../../provision/first-boot/seed-hostname.ts";
-import { listSeedLinkFiles } from "../../provision/seed/set-network.ts";
+import { listConsoleLinkFiles, listSeedLinkFiles } from "../../provision/seed/set-network.ts";
 import { openState } from "../../state/open.ts";
 import { listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
 import { NETWORKD_DIRECTORY } from "../../render/network.ts";
@@ -126,8 +126,10 @@ export function createLiveStateCopier({
       }
       const seedFiles = await listSeedLinkFiles(host);
       if (!seedFiles.ok) return seedFiles;
+      const consoleFiles = await listConsoleLinkFiles(host);
+      if (!consoleFiles.ok) return consoleFiles;
       // The peers' documents already name the overlay keys that were generated before the installation.
-      for (const path of [WIREGUARD_KEY_DIRECTORY.path, ...seedFiles.value]) {
+      for (const path of [WIREGUARD_KEY_DIRECTORY.path, ...seedFiles.value, ...consoleFiles.value]) {
         const copied = await copyNetworkdPath(root, path);
         if (!copied.ok) return copied;
       }

@@ -11,7 +11,7 @@ import { readClusterMembership } from "../../provision/reset/leave.ts";
 import type { ClusterMembership } from "../../provision/reset/model.ts";
 import type { ResetPlan } from "../../provision/reset/plan.ts";
 import { planReset } from "../../provision/reset/plan.ts";
-import { listSeedLinkFiles } from "../../provision/seed/set-network.ts";
+import { listConsoleLinkFiles, listSeedLinkFiles } from "../../provision/seed/set-network.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
@@ -70,6 +70,7 @@ export async function inspectAndPlanReset(
   if (!inventory.ok) return inventory;
   if (!mounts.ok) return mounts;
   const document = state === undefined ? undefined : createCurrentDocumentReader(state)()?.document;
+  const consoleFiles = await listConsoleLinkFiles(host);
   const seedFiles = await listSeedLinkFiles(host);
   const plan = planReset({
     hostname: machine.hostname,
@@ -85,6 +86,7 @@ export async function inspectAndPlanReset(
       listed: await listLocalVolumes(host, document),
     },
     hasLinks: (document?.links ?? []).length > 0,
+    hasConsoleAddress: consoleFiles.ok && consoleFiles.value.length > 0,
     hasSeedLinks: seedFiles.ok && seedFiles.value.length > 0,
     passphraseVolumes: (document?.luks ?? []).filter(({ unlock }) => unlock === "passphrase").map(({ name }) => name),
     ...(encryption !== undefined && { encryption: { isUnlockedByTpm: encryption.unlockedBy === "tpm" } }),

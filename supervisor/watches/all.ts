@@ -5,6 +5,8 @@ import { createGrantStore } from "../../k0s/access/grant-store.ts";
 import { listManifestStacks } from "../../k0s/volumes/render.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import { type UnlockRecordWatchDependencies, createUnlockRecordWatcher } from "../encryption/record-watch.ts";
+import { readRehearsalRecord } from "../../state/restored.ts";
+import { createDnsWatcher } from "../network/dns-watch.ts";
 import { readCertificateExpiries } from "../node/certificates.ts";
 import { findKubeletIdentity } from "../node/first-start.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
@@ -120,6 +122,13 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
         return reasons.some(({ code }) => code === "address-changed") ? undefined : outage;
       },
       onChange: config.wake,
+    }),
+    dns: createDnsWatcher({
+      host,
+      state,
+      emit,
+      memoryPath: `${paths.stateDir}/dns-servers.json`,
+      document: () => (readRehearsalRecord(state.meta) ? undefined : inServiceDocument()),
     }),
     clock: createClockWatcher(ports("clock.json")),
     rollbackNetwork: createRollbackNetworkWatcher({ host, state, paths, emit }),

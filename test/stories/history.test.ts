@@ -8,14 +8,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createApi } from "../../supervisor/server/app.ts";
 import { type ApiListener, listenOnSocket } from "../../supervisor/server/listener.ts";
-import type { DialogueRequestResult } from "../../supervisor/console/dialogue.ts";
-import {
-  startPreviousDocumentDialogue,
-  advancePreviousDocumentDialogue,
-} from "../../supervisor/console/previous-dialogue.ts";
+import { type DialogueRequestResult, advanceDialogue } from "../../supervisor/console/dialogue.ts";
+import { startPreviousDocumentDialogue } from "../../supervisor/console/previous-dialogue.ts";
 import type { ConsoleApiRequest } from "../../supervisor/console/request.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { playInput } from "../support/play-dialogue.ts";
+import { parseTypedLine } from "../../supervisor/console/typed-line.ts";
 import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
@@ -80,16 +77,17 @@ test("--previous refuses to drop an add-on until it is uninstalled", async () =>
 async function typeAtConsole(...words: readonly string[]): Promise<string> {
   const remaining = [...words];
   const output: string[] = [];
-  let dialogStep = startPreviousDocumentDialogue("node1");
+  const dialogue = startPreviousDocumentDialogue("node1");
+  let dialogStep = advanceDialogue(dialogue);
   for (;;) {
     output.push(...dialogStep.lines);
-    const { state, request } = dialogStep;
-    if (state === undefined) return output.join("\n");
+    const { isFinal, request } = dialogStep;
+    if (isFinal === true) return output.join("\n");
     const input =
       request === undefined
-        ? (remaining.shift() ?? "q")
+        ? parseTypedLine(remaining.shift() ?? "q")
         : ({ kind: "answer", answer: await callApi(request) } as const);
-    dialogStep = playInput(advancePreviousDocumentDialogue, dialogStep, input);
+    dialogStep = advanceDialogue(dialogue, input);
   }
 }
 

@@ -5,10 +5,7 @@
 import { expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import {
-  startMovedOrCloneDialogue,
-  advanceMovedOrCloneDialogue,
-} from "../../supervisor/console/moved-or-clone-dialogue.ts";
+import { startMovedOrCloneDialogue } from "../../supervisor/console/moved-or-clone-dialogue.ts";
 import { createMovedOrCloneDecisionHandler } from "../../supervisor/console/moved-or-clone-request.ts";
 import { runDialogue } from "../../supervisor/console/run-dialogue.ts";
 import type { DialogueRequestResult } from "../../supervisor/console/dialogue.ts";
@@ -69,7 +66,6 @@ async function createHeldNode(isHeld = true) {
       setEcho: async () => true,
     };
     await runDialogue(terminal, startMovedOrCloneDialogue("n1"), {
-      step: advanceMovedOrCloneDialogue,
       perform: createMovedOrCloneDecisionHandler(host, statusTestPaths, call),
     });
   }
@@ -89,7 +85,7 @@ test("health names both options (moved or clone), and so does a console without 
     paths: statusTestPaths,
     version: "1",
     get: async () => ({ problem: "off" }),
-    addresses: none,
+    network: async () => ({ addresses: [] }),
     events: none,
   });
   expect(renderStatusScreen(view).join("\n")).toMatch(

@@ -104,6 +104,7 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
     files: disk.files,
     large: fakeLargeFiles({ ...disk, exec }, options.freeBytes ?? (() => 2 ** 40)),
     systemd: units.systemd,
+    probeDns: async () => false,
     http: (request) =>
       call(
         `http ${request.url}`,

@@ -37,16 +37,23 @@ export function fakeNetwork(host: FakeHost): FakeNetwork {
     leaseOf(name) !== undefined &&
     !network.unplugged.includes(name) &&
     /^DHCP=(?:yes|ipv4)/m.test(loaded.get(name) ?? "DHCP=yes");
+  const parentOf = (vlan: string): string | undefined =>
+    [...loaded].find(([, text]) => valuesOf(text, "VLAN").includes(vlan))?.[0];
   const reload = (): void => {
     loaded.clear();
-    for (const path of host.paths("/etc/systemd/network")) {
+    const netdevs = new Map<string, string>();
+    // The first file that matches a link wins.
+    for (const path of host.paths("/etc/systemd/network").toSorted().toReversed()) {
       const text = host.text(path) ?? "";
       const [id = ""] = valuesOf(text, "(?:Name|PermanentMACAddress)");
       const name = Object.entries(FAKE_INTERFACE_MACS).find(([, mac]) => mac === id)?.[0] ?? id;
       if (path.endsWith(".network")) loaded.set(name, text);
-      else if (!network.devices.has(name)) network.devices.set(name, text);
+      else netdevs.set(name, text);
       for (const mtu of valuesOf(text, "MTUBytes")) network.mtus.set(name, Number(mtu));
     }
+    for (const [name, text] of [...netdevs].toReversed())
+      if (!network.devices.has(name) && (!text.includes("Kind=vlan") || parentOf(name) !== undefined))
+        network.devices.set(name, text);
   };
   const network: FakeNetwork = {
     lease: "192.0.2.50/24",
@@ -79,14 +86,19 @@ export function fakeNetwork(host: FakeHost): FakeNetwork {
   const links = (): readonly object[] => [
     ...Object.entries(FAKE_INTERFACE_MACS).map(([name, address]) => linkOf(name, { address })),
     ...(network.bmcLease === undefined ? [] : [linkOf("usb0", { address: "02:00:00:00:00:99" })]),
-    ...[...network.devices].map(([name, text]) => linkOf(name, { linkinfo: { info_kind: valuesOf(text, "Kind")[0] } })),
+    ...[...network.devices].map(([name, text]) =>
+      linkOf(name, {
+        address: Object.entries(FAKE_INTERFACE_MACS).find(([nic]) => nic === parentOf(name))?.[1],
+        linkinfo: { info_kind: valuesOf(text, "Kind")[0] },
+      }),
+    ),
     linkOf("kube-bridge", { linkinfo: { info_kind: "bridge" } }),
   ];
   const routes = (): readonly object[] => [
     ...["eno2", "eno1"]
       .filter((dev) => isLeased(dev) && network.hasNoGateway !== true)
       .map((dev) => ({ dst: "default", dev, gateway: leaseOf(dev)?.replace(/\d+\/\d+$/, "1"), metric: 1024 })),
-    ...[...loaded].flatMap(([dev, text]) =>
+    ...[...loaded].toReversed().flatMap(([dev, text]) =>
       valuesOf(text, "Destination=0.0.0.0/0\nGateway").map((gateway) => ({
         dst: "default",
         dev,

@@ -1,14 +1,50 @@
 /**
- * Builds the Network tab: a node's virtual IP and overlays. The node knows its peers only by key and MAC address, so
- * their names are added here.
+ * Builds the Network tab: a node's interfaces, virtual IP and overlays. The node knows its peers only by key and MAC
+ * address, so their names are added here.
  */
+import { describeAddresses, describeCarrier, formatList } from "../../../api/messages/network.ts";
+import type { NetworkAnswer } from "../../../api/network.ts";
 import type { NodeAnswer } from "../../../api/wire.ts";
+import type { AppError } from "../../../lib/core/app-error.ts";
+import type { Result } from "../../../lib/core/result.ts";
 import { formatSize } from "../../../lib/core/size.ts";
+import { isUnknownRoute } from "../../client/too-old.ts";
 import { isWireguardPeerIdle } from "../../output/status.ts";
 import type { StyledLine, PageSection } from "../model.ts";
 import { uiStyledLine } from "./lines.ts";
 import type { CachedNodeStatus } from "./snapshot.ts";
 import { selectStatusRows, tableSection } from "./sections.ts";
+
+export function buildInterfaceSections(network: Result<NetworkAnswer, AppError>): readonly PageSection[] {
+  if (!network.ok) {
+    const note = isUnknownRoute(network.error)
+      ? uiStyledLine("Upgrade this node to see its interfaces.", "quiet")
+      : uiStyledLine(network.error.message, "bad");
+    return [{ title: "Interfaces", note }];
+  }
+  const { interfaces, checks = [] } = network.value;
+  return [
+    tableSection(
+      "Interfaces",
+      ["interface", "link", "MAC address", "addresses", "gateway", "DNS servers"],
+      interfaces.map((link) => [
+        uiStyledLine(link.name, "strong"),
+        uiStyledLine(describeCarrier(link)),
+        uiStyledLine(link.mac, "code"),
+        uiStyledLine(describeAddresses(link)),
+        uiStyledLine(formatList(link.gateways)),
+        uiStyledLine(formatList(link.dnsServers)),
+      ]),
+    ),
+    {
+      title: "Checks",
+      facts: checks.map(({ name, result, message }) => [
+        name,
+        [uiStyledLine(`${result}: ${message}`, result === "failed" ? "bad" : undefined)],
+      ]),
+    },
+  ];
+}
 
 export function buildNetworkTabSections(node: NodeAnswer, all: readonly CachedNodeStatus[]): readonly PageSection[] {
   const namesWhere = (matches: (other: NodeAnswer) => boolean): string =>

@@ -47,6 +47,7 @@ import { SPACE_ROUTES } from "./space.ts";
 import { STATUS_ROUTES } from "./status.ts";
 import { SUPPORT_ARCHIVE_ROUTES } from "./support.ts";
 import { TAINT_ROUTES } from "./taints.ts";
+import { NETWORK_ROUTES } from "./network.ts";
 import { TIME_ROUTES } from "./time.ts";
 import { UPGRADE_ROUTES } from "./upgrade.ts";
 import { UPGRADE_CLUSTER_ROUTES } from "./upgrade-cluster.ts";
@@ -72,6 +73,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...IMAGE_BUNDLE_ROUTES,
   ...REGISTRY_LOGIN_ROUTES,
   ...TIME_ROUTES,
+  ...NETWORK_ROUTES,
   ...FIREWALL_ROUTES,
   ...CORDON_ROUTES,
   ...TAINT_ROUTES,

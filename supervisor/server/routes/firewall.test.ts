@@ -1,17 +1,15 @@
 import { expect, test } from "bun:test";
 import { fakeApi } from "../../../test/support/fake-api.ts";
 import { FAKE_NFT_TABLE } from "../../../test/support/fake-nft.ts";
-import { startOpenApiPortDialogue, advancePowerOrRetryDialogue } from "../../console/action-dialogue.ts";
-import { parseTypedLine } from "../../console/typed-line.ts";
+import { startOpenApiPortDialogue } from "../../console/action-dialogue.ts";
+import { playInputs } from "../../../test/support/play-dialogue.ts";
 import { localAdminIdentity } from "../caller.ts";
 
 const PATH = "/v1/firewall/open-api-port";
 
 test("the console calls the route only after the node's name is typed", () => {
-  const { state, request } = startOpenApiPortDialogue("n1");
-  if (state === undefined) throw new Error("the dialogue is over");
-  const requestAfter = (line: string) => advancePowerOrRetryDialogue(state, parseTypedLine(line)).request;
-  expect([request, requestAfter("y"), requestAfter("n1")]).toEqual([
+  const requestAfter = (...lines: string[]) => playInputs(startOpenApiPortDialogue("n1"), lines).last.request;
+  expect([requestAfter(), requestAfter("y"), requestAfter("n1")]).toEqual([
     undefined,
     undefined,
     { method: "POST", path: PATH },

@@ -1,0 +1,44 @@
+/** The types of the routes under `/v1/network`. */
+
+export interface NetworkInterface {
+  readonly name: string;
+  /** `physical`, `bond`, `vlan` or `bridge`. */
+  readonly kind: string;
+  readonly mac: string;
+  readonly hasCarrier: boolean;
+  /** The global addresses with their prefix length. A dynamic one comes from DHCP or a router advertisement. */
+  readonly addresses: readonly { readonly address: string; readonly isDynamic: boolean }[];
+  /** The routers of the interface's default routes. */
+  readonly gateways: readonly string[];
+  /** Absent if systemd-resolved could not be queried. */
+  readonly dnsServers?: readonly string[];
+}
+
+export interface NetworkCheck {
+  readonly name: "gateway" | "dns" | "time" | "endpoint";
+  readonly result: "ok" | "failed" | "skipped";
+  /** What was found, and the fix if the check failed. */
+  readonly message: string;
+}
+
+export interface NetworkAnswer {
+  /** The interfaces to the site's network. Those of pods and overlays are left out. */
+  readonly interfaces: readonly NetworkInterface[];
+  /** The DNS servers in use. The document's `dns.servers` replace those of the interfaces. */
+  readonly dnsServers: readonly string[];
+  /** Present with `check=true`. */
+  readonly checks?: readonly NetworkCheck[];
+}
+
+export interface StaticAddressBody {
+  readonly interface: string;
+  readonly address: string;
+  readonly gateway?: string;
+  readonly dnsServers?: readonly string[];
+  readonly vlan?: number;
+}
+
+export interface StaticAddressAnswer {
+  /** Why the saved setting does not work yet, such as a missing carrier. */
+  readonly warnings: readonly string[];
+}

@@ -1,0 +1,47 @@
+/**
+ * Renders the address that was set at the console as networkd files. Like a seed's, they belong to the machine and not
+ * to the document, so no apply, upgrade or drift check touches them.
+ */
+import type { StaticAddressBody } from "../../api/network.ts";
+import type { NetworkLinkSpec } from "../../config/document.ts";
+import { getIpFamily } from "../../config/ip.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
+import {
+  CONSOLE_LINK_FILE_PREFIX,
+  CONSOLE_VLAN_PREFIX,
+  NETWORKD_DIRECTORY,
+  renderNetworkdFiles,
+} from "../../render/network.ts";
+
+/** The route ranks after the document's (100), and before a seed's (512) and those from DHCP (1024). */
+const ROUTE_METRIC = 256;
+const PATH_PREFIX = `${NETWORKD_DIRECTORY}/${CONSOLE_LINK_FILE_PREFIX}`;
+export const CONSOLE_INTERFACE_FILE = `${PATH_PREFIX}interface.network`;
+
+/**
+ * Returns the files in the order in which to write them. The interface's file comes last and always has the same path,
+ * so one rename switches to the new setting: a VLAN's files have no effect until that file names the VLAN.
+ */
+export function renderConsoleLinkFiles(
+  { address, gateway, dnsServers = [], vlan }: StaticAddressBody,
+  match: string,
+): readonly RenderedFile[] {
+  const to = getIpFamily(address) === 4 ? "0.0.0.0/0" : "::/0";
+  const bare = { addresses: [], dhcp4: false, dhcp6: false, gateway: [], routes: [], optional: false };
+  const routes = gateway === undefined ? [] : [{ to, via: gateway, metric: ROUTE_METRIC }];
+  const addressed = { ...bare, addresses: [address], routes };
+  const links: NetworkLinkSpec[] =
+    vlan === undefined
+      ? [{ ...addressed, match }]
+      : [
+          { ...addressed, name: `${CONSOLE_VLAN_PREFIX}${vlan}`, vlan: { link: match, id: vlan } },
+          { ...bare, match },
+        ];
+  return renderNetworkdFiles({ links }).map((file, at, all) => ({
+    ...file,
+    path: at === all.length - 1 ? CONSOLE_INTERFACE_FILE : `${PATH_PREFIX}vlan${vlan}.${file.path.split(".").at(-1)}`,
+    content: file.content
+      .replace(/^#.*/, "# Written by corium for the address that was set at the console.")
+      .replace(/^Address=.*/m, (line) => [line, ...dnsServers.map((server) => `DNS=${server}`)].join("\n")),
+  }));
+}

@@ -1,0 +1,109 @@
+import { expect, test } from "bun:test";
+import type { StaticAddressBody } from "../../api/network.ts";
+import type { Document } from "../../config/document.ts";
+import { parseDocument } from "../../config/load.ts";
+import { NETWORKD_DIRECTORY, renderNetworkdFiles } from "../../render/network.ts";
+import { MachineDied, fakeHost } from "../../test/support/fake-host.ts";
+import { FAKE_INTERFACE_MACS, fakeNetwork } from "../../test/support/fake-network.ts";
+import { lintNodeAddressesKept } from "../network/lint.ts";
+import { readNetwork } from "../network/read.ts";
+import { describeMissingSiteAddress } from "../network/site.ts";
+import { applyConfigPartFiles } from "../parts/change.ts";
+import { collectKeptFiles } from "../reset/kept-files.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { CONSOLE_INTERFACE_FILE } from "./render.ts";
+import { removeConsoleAddress, setConsoleAddress } from "./set-address.ts";
+
+const PLAIN = { interface: "eno1", address: "192.0.2.10/24", gateway: "192.0.2.1" };
+const TAGGED = { ...PLAIN, address: "192.0.2.11/24", vlan: 7 };
+
+function documentWith(fields: string): Document {
+  const { document } = parseDocument(`role: single\n${fields}`, { nowMs: 0 });
+  if (document === undefined) throw new Error(`invalid document: ${fields}`);
+  return document;
+}
+const WITH_LINKS = documentWith("links: [{match: eno1, addresses: [192.0.2.20/24]}]");
+
+async function machineWith(first: StaticAddressBody) {
+  const host = fakeHost({
+    files: { "/sys/class/net/eno1/addr_assign_type": "0\n", "/sys/class/net/eno2/addr_assign_type": "1\n" },
+  });
+  const network = fakeNetwork(host);
+  network.lease = undefined;
+  const set = (setting: StaticAddressBody) => setConsoleAddress(host, setting, { replacesKeptLinks: false });
+  expect(await set(first)).toEqual({ ok: true, value: [] });
+  const addresses = () => ["eno1", "eno2", ...network.devices.keys()].flatMap((name) => network.addressesOf(name));
+  return { host, network, set, addresses };
+}
+
+test.each([
+  [PLAIN, TAGGED],
+  [TAGGED, PLAIN],
+  [TAGGED, { ...PLAIN, vlan: 8 }],
+  [TAGGED, { ...PLAIN, vlan: 7 }],
+  [PLAIN, { interface: "eno2", address: "192.0.2.12/24" }],
+])("a power loss at any point leaves either %j or %j", async (before, after) => {
+  const outcomes = new Set<string>();
+  for (let count = 1, isDone = false; !isDone; count += 1) {
+    const { host, network, set, addresses } = await machineWith(before);
+    host.dieAt(count);
+    isDone = await set(after).then(
+      () => true,
+      (error: unknown) => (error instanceof MachineDied ? false : Promise.reject(error)),
+    );
+    if (isDone) expect(addresses()).toEqual([after.address]);
+    host.crash();
+    network.boot();
+    outcomes.add(addresses().join());
+  }
+  expect([...outcomes]).toEqual([before.address, after.address]);
+});
+
+test("an interface is matched by its MAC address, unless that is random", async () => {
+  const { host, set } = await machineWith(PLAIN);
+  expect(host.text(CONSOLE_INTERFACE_FILE)).toContain(`PermanentMACAddress=${FAKE_INTERFACE_MACS.eno1}`);
+  await set({ ...PLAIN, interface: "eno2" });
+  expect(host.text(CONSOLE_INTERFACE_FILE)).toContain("Name=eno2");
+});
+
+test("an address is saved without a cable, and works once there is one", async () => {
+  const { network, set, addresses } = await machineWith(TAGGED);
+  network.unplugged = ["eno1"];
+  expect(await set(PLAIN)).toMatchObject({ value: [expect.stringContaining("eno1 has no carrier")] });
+  network.unplugged = [];
+  expect(addresses()).toEqual([PLAIN.address]);
+});
+
+test.each([PLAIN, TAGGED])("%j yields to a document's links, and returns without them", async (setting) => {
+  const { host, addresses } = await machineWith(setting);
+  const [files, context] = [renderNetworkdFiles(WITH_LINKS), { host, reason: "apply", warn: () => undefined } as const];
+  await applyConfigPartFiles(context, files);
+  expect(addresses()).toEqual(["192.0.2.20/24"]);
+  await applyConfigPartFiles(
+    context,
+    files.map(({ path }) => ({ path })),
+  );
+  expect(addresses()).toEqual([setting.address]);
+});
+
+test.each([PLAIN, TAGGED])("%j serves a document without links, and an apply may not drop it", async (setting) => {
+  const network = await readNetwork((await machineWith(setting)).host);
+  if (!network.ok) throw new Error(network.error.message);
+  const change = { running: documentWith(""), recorded: {}, network: network.value };
+  expect(describeMissingSiteAddress(change.running, network.value)).toBeUndefined();
+  expect(lintNodeAddressesKept({ ...change, proposal: WITH_LINKS })).toMatchObject([{ code: "known-address" }]);
+  expect(
+    lintNodeAddressesKept({
+      ...change,
+      proposal: documentWith("links: [{match: eno2, addresses: [198.51.100.2/24]}]"),
+    }),
+  ).toEqual([]);
+});
+
+test("the reset of an encrypted system keeps the address, and removing it leaves nothing", async () => {
+  const { host, addresses } = await machineWith(TAGGED);
+  const kept = await collectKeptFiles(host, nodePaths(), new Uint8Array());
+  expect(kept.ok && Object.keys(kept.value).filter((path) => path.includes("console"))).toHaveLength(3);
+  await removeConsoleAddress(host);
+  expect([addresses(), host.paths(NETWORKD_DIRECTORY)]).toEqual([[], []]);
+});

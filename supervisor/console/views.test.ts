@@ -1,0 +1,11 @@
+import { expect, test } from "bun:test";
+import { loadConsoleDetailView } from "./views.ts";
+
+const logLine = (unit: string, message: string): string =>
+  `${JSON.stringify({ at: "2026-01-01T10:00:00Z", unit, message })}\n`;
+
+test("the log view shows each warning once, without control characters", async () => {
+  const text = logLine("kernel", "I/O error\u001b[2J") + logLine("k0sworker.service", "no route").repeat(40);
+  const lines = await loadConsoleDetailView("l", async () => ({ text }));
+  expect(lines?.slice(1)).toEqual(["10:00:00 kernel: I/O error?[2J", "10:00:00 k0sworker: no route"]);
+});
