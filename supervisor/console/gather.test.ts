@@ -22,7 +22,6 @@ const addresses = JSON.stringify([
   {
     ifname: "eth0",
     flags: ["UP", "LOWER_UP"],
-    flags: ["UP"],
     addr_info: [{ family: "inet", local: "10.0.2.15", prefixlen: 24, scope: "global" }],
   },
 ]);

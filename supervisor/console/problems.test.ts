@@ -1,6 +1,7 @@
 /** Injects faults into a fake machine, and follows them through the real collectors and health checks to the screen. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -28,7 +29,7 @@ import { collectConsoleView, createNodeNetworkReader } from "./gather.ts";
 import { renderSerialChanges, renderSerialRedraw } from "./writer.ts";
 
 const DOCUMENT = `role: controller
-backup: {schedule: daily, path: /var/backups, recipients: [age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a]}
+backup: {enabled: true, recipients: [${await identityToRecipient(await generateX25519Identity())}]}
 `;
 const ADDRESS = "192.0.2.50";
 const ARRAY = { name: "data", uuid: "55283e0a:78843a0f:d4ff0832:05a48ced", disks: [] };

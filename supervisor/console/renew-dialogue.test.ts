@@ -17,7 +17,7 @@ const refused: InstallationWithRenewalPlan = {
 
 function playDialogue(offers: readonly InstallationWithRenewalPlan[], ...inputs: readonly (string | DialogueInput)[]) {
   const { last, requests } = playInputs(startOsRenewalDialogue(), [responseInput(offers), ...inputs]);
-  return { lines: last.lines, requests: requests.slice(1) };
+  return { lines: last.lines, isFinal: last.isFinal, requests: requests.slice(1) };
 }
 
 test("renews the displayed node only after the confirmation phrase is typed", () => {
@@ -25,7 +25,8 @@ test("renews the displayed node only after the confirmation phrase is typed", ()
   expect(playDialogue([offer("a")]).lines.slice(1, -1)).toEqual([...agreed, "type: renew a"]);
   expect(playDialogue([offer("a")], "renew a").requests).toEqual([{ do: "renew", installation: "id-a", agreed }]);
   for (const wrong of ["", "a", "yes", "renew b", "q", { kind: "timeout" } as const]) {
-    const { lines, requests } = playDialogue([offer("a")], wrong, "renew a");
+    const { lines, requests, isFinal } = playDialogue([offer("a")], wrong);
+    expect(isFinal).toBe(true);
     expect([wrong, requests, lines.at(-1)]).toEqual([wrong, [], "nothing was changed"]);
   }
 });

@@ -9,3 +9,10 @@ test("the log view shows each warning once, without control characters", async (
   const lines = await loadConsoleDetailView("l", async () => ({ text }));
   expect(lines?.slice(1)).toEqual(["10:00:00 kernel: I/O error?[2J", "10:00:00 k0sworker: no route"]);
 });
+
+test("the log view falls back to the last hour if searching the whole boot times out", async () => {
+  const lines = await loadConsoleDetailView("l", async (path) =>
+    path.includes("since=1h") ? { text: logLine("kernel", "hot") } : { problem: "not responding yet" },
+  );
+  expect(lines?.slice(1)).toEqual(["10:00:00 kernel: hot"]);
+});

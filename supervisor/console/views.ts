@@ -8,12 +8,15 @@ import { formatVipHolder, toPrintableAscii } from "./frame.ts";
 
 type DetailView = (get: LocalApiGetter) => Promise<readonly string[]>;
 
+const WARNINGS_PATH = "/v1/logs?boot=current&level=warning&lines=100";
 const LOG_LINES = 15;
 const MAX_LOG_LINE_LENGTH = 300;
 
 const views: Readonly<Record<string, DetailView>> = {
   l: async (get) => {
-    const text = await fetchText(get, "/v1/logs?boot=current&level=warning&lines=100");
+    const ofBoot = await fetchText(get, WARNINGS_PATH);
+    // Searching months of a journal with few warnings can time out.
+    const text = typeof ofBoot === "string" ? ofBoot : await fetchText(get, `${WARNINGS_PATH}&since=1h`);
     if (typeof text !== "string") return text.lines;
     const entries = parseNdjson<LogLine>(text).map((line) => ({
       time: line.at.slice(11, 19),
@@ -24,10 +27,7 @@ const views: Readonly<Record<string, DetailView>> = {
       .filter((entry) => entries.findLast(({ message }) => message === entry.message) === entry)
       .slice(-LOG_LINES)
       .map(({ time, message }) => `${time} ${message}`);
-    return [
-      "recent warnings of all units and the kernel (UTC):",
-      ...(lines.length === 0 ? ["none in this boot"] : lines),
-    ];
+    return ["recent warnings of all units and the kernel (UTC):", ...(lines.length === 0 ? ["none"] : lines)];
   },
   d: async (get) => {
     const text = await fetchText(get, "/v1/disks");

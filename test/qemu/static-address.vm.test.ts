@@ -15,6 +15,7 @@ import { createConsoleTypist } from "./harness/typist.ts";
 /** This timeout only catches hangs. */
 const LIMIT_MS = 600_000;
 const ADDRESS = "192.0.2.10";
+const MAIN_LINK = { match: "52:54:00:12:34:56", addresses: [`${ADDRESS}/24`], gateway: ["192.0.2.9"] };
 
 const image = await getTestImage();
 const lan = await createTestLan();
@@ -36,9 +37,10 @@ afterAll(async () => {
 const type = (line: string, expected: RegExp) => createConsoleTypist(vm, LIMIT_MS)(line, expected);
 
 /** Returns the dialogue's closing message. */
-async function setAddress(address: string, vlan = "-"): Promise<string> {
-  await type("e", /address, such as/);
-  await type(`${address}/24`, /gateway, or/);
+async function setAddress(address: string, vlan = "-", mac?: string): Promise<string> {
+  const list = mac && (await type("e", new RegExp(`(\\d) .*MAC ${mac}[^]*type its number`)));
+  await type(list?.[1] ?? "e", /address, such as/);
+  await type(address.includes("/") ? address : `${address}/24`, /gateway, or/);
   await type(LAN_ROUTER_ADDRESS, /DNS servers, or/);
   await type(LAN_ROUTER_ADDRESS, /VLAN ID, or/);
   const [, name = ""] = await type(vlan, /type: (\S+)\n/);
@@ -46,6 +48,11 @@ async function setAddress(address: string, vlan = "-"): Promise<string> {
 }
 
 const SAVED = "the address is saved\npress n on the status screen to check the network";
+
+async function applyLinks(...links: readonly object[]): Promise<void> {
+  writeFileSync(join(operator.directory, "links.yaml"), `role: single\nlinks: ${JSON.stringify(links)}\n`);
+  await operator.must(["apply", "shop", "--file", "links.yaml", "--confirm-within", "10m", "--yes"], LIMIT_MS);
+}
 
 async function readInterfaces(): Promise<NetworkAnswer["interfaces"]> {
   const json = await operator.must(["status", "shop", "--network", "--output", "json"]);
@@ -108,12 +115,32 @@ test(
 test(
   "a document's links take the interface over, and the console then refuses to change it",
   async () => {
-    const links = `links: [{match: "52:54:00:12:34:56", addresses: [${ADDRESS}/24], gateway: [192.0.2.9]}]`;
-    writeFileSync(join(operator.directory, "links.yaml"), `role: single\n${links}\n`);
-    await operator.must(["apply", "shop", "--file", "links.yaml", "--confirm-within", "5m", "--yes"], LIMIT_MS);
+    await applyLinks(MAIN_LINK);
     await operator.must(["confirm", "shop"], LIMIT_MS);
     expect(await readInterfaces()).toMatchObject([{ gateways: ["192.0.2.9"], dnsServers: [] }]);
     expect(await setAddress("192.0.2.11")).toContain("refused: the node's document configures enp");
+  },
+  LIMIT_MS,
+);
+
+test(
+  "a document's VLAN replaces the console's, which returns when that change is rolled back",
+  async () => {
+    await vm.kill();
+    await vm.stop();
+    const mac = "52:54:00:00:00:02";
+    vm = await startVm({ ...machine, name: "static-address-vlan", extraNicMacs: [mac] });
+    await vm.console.expect(/health: healthy\n/, LIMIT_MS);
+    expect(await setAddress("198.51.100.7/32", "7", mac)).toBe(SAVED);
+    const readVlans = async () => (await readInterfaces()).filter(({ kind }) => kind === "vlan");
+    await applyLinks(
+      MAIN_LINK,
+      { match: mac },
+      { name: "tills", vlan: { link: mac, id: 7 }, addresses: ["198.51.100.8/24"] },
+    );
+    expect(await readVlans()).toMatchObject([{ name: "tills", addresses: [{ address: "198.51.100.8/24" }] }]);
+    await operator.must(["cancel", "shop", "--yes"], LIMIT_MS);
+    expect(await readVlans()).toMatchObject([{ name: "console.7", addresses: [{ address: "198.51.100.7/32" }] }]);
   },
   LIMIT_MS,
 );

@@ -36,13 +36,15 @@ export function buildInterfaceSections(network: Result<NetworkAnswer, AppError>)
         uiStyledLine(formatList(link.dnsServers)),
       ]),
     ),
-    {
-      title: "Checks",
-      facts: checks.map(({ name, result, message }) => [
-        name,
-        [uiStyledLine(`${result}: ${message}`, result === "failed" ? "bad" : undefined)],
+    tableSection(
+      "Checks",
+      ["check", "result", "details"],
+      checks.map(({ name, result, message }) => [
+        uiStyledLine(name, "strong"),
+        uiStyledLine(result, result === "failed" ? "bad" : undefined),
+        uiStyledLine(message),
       ]),
-    },
+    ),
   ];
 }
 

@@ -65,7 +65,7 @@ test("refuses a remote admin, invalid input, unreadable interfaces and a change 
   expect((await set({ ...SETTING, interface: "kube-bridge" })).text).toContain("available interfaces: eno1, eno2");
   fake.programs.delete("ip");
   expect((await set()).status).toBe(503);
-  beginOperation({ host: fake, state }, { kind: "install", requester: { kind: "console" } });
+  beginOperation({ host: fake, state, version: "1" }, "install", { kind: "console" });
   expect((await set()).json).toMatchObject({ reason: "busy" });
   expect(fake.paths("/etc/systemd/network")).toEqual([]);
 });
