@@ -19,6 +19,7 @@ export const NETWORKD_DIRECTORY = "/etc/systemd/network";
 export const NETWORKD_FILE_PREFIX = "40-corium-";
 /** The files for an address that was set at the console. They yield to the document's, and beat a seed's (60-). */
 export const CONSOLE_LINK_FILE_PREFIX = "55-corium-console-";
+export const CONSOLE_INTERFACE_FILE = `${NETWORKD_DIRECTORY}/${CONSOLE_LINK_FILE_PREFIX}interface.network`;
 /** The console's VLAN is named like `console.7`. */
 export const CONSOLE_VLAN_PREFIX = "console.";
 /**

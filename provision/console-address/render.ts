@@ -7,6 +7,7 @@ import type { NetworkLinkSpec } from "../../config/document.ts";
 import { getIpFamily } from "../../config/ip.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import {
+  CONSOLE_INTERFACE_FILE,
   CONSOLE_LINK_FILE_PREFIX,
   CONSOLE_VLAN_PREFIX,
   NETWORKD_DIRECTORY,
@@ -16,7 +17,6 @@ import {
 /** The route ranks after the document's (100), and before a seed's (512) and those from DHCP (1024). */
 const ROUTE_METRIC = 256;
 const PATH_PREFIX = `${NETWORKD_DIRECTORY}/${CONSOLE_LINK_FILE_PREFIX}`;
-export const CONSOLE_INTERFACE_FILE = `${PATH_PREFIX}interface.network`;
 
 /**
  * Returns the files in the order in which to write them. The interface's file comes last and always has the same path,

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { StaticAddressBody } from "../../api/network.ts";
 import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
-import { NETWORKD_DIRECTORY, renderNetworkdFiles } from "../../render/network.ts";
+import { CONSOLE_INTERFACE_FILE, NETWORKD_DIRECTORY, renderNetworkdFiles } from "../../render/network.ts";
 import { MachineDied, fakeHost } from "../../test/support/fake-host.ts";
 import { FAKE_INTERFACE_MACS, fakeNetwork } from "../../test/support/fake-network.ts";
 import { lintNodeAddressesKept } from "../network/lint.ts";
@@ -11,7 +11,6 @@ import { describeMissingSiteAddress } from "../network/site.ts";
 import { applyConfigPartFiles } from "../parts/change.ts";
 import { collectKeptFiles } from "../reset/kept-files.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { CONSOLE_INTERFACE_FILE } from "./render.ts";
 import { removeConsoleAddress, setConsoleAddress } from "./set-address.ts";
 
 const PLAIN = { interface: "eno1", address: "192.0.2.10/24", gateway: "192.0.2.1" };

@@ -7,13 +7,13 @@ import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { writeFiles } from "../../lib/files/write.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
-import { CONSOLE_VLAN_PREFIX, NETWORKD_FILE_PREFIX } from "../../render/network.ts";
+import { CONSOLE_INTERFACE_FILE, CONSOLE_VLAN_PREFIX, NETWORKD_FILE_PREFIX } from "../../render/network.ts";
 import { isConsoleVlan, isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
 import { deleteLink, networkLinkChangeHooks, readUnmetLinkConditions } from "../network/hooks.ts";
 import { linkMatchesId, parseDesiredLinkState } from "../network/parse.ts";
 import { readNetwork } from "../network/read.ts";
 import { listConsoleLinkFiles, listNetworkdFiles } from "../seed/set-network.ts";
-import { CONSOLE_INTERFACE_FILE, renderConsoleLinkFiles } from "./render.ts";
+import { renderConsoleLinkFiles } from "./render.ts";
 
 /** The value lists the reasons why the saved setting does not work yet. */
 type Warnings = Promise<Result<readonly string[], AppError>>;

@@ -17,6 +17,7 @@ import {
   type DesiredLinkState,
 } from "./parse.ts";
 import {
+  CONSOLE_INTERFACE_FILE,
   RESOLVED_CONFIG_FILE,
   NETWORKD_FILE_PREFIX,
   NETWORKD_DIRECTORY,
@@ -97,7 +98,8 @@ async function deleteDevices(host: Host, files: readonly ChangedFile[]): Promise
 /** When the document takes an interface over, the console's VLAN on it would keep its address and block its VLAN ID. */
 async function deleteReplacedConsoleVlan(host: Host, files: readonly ChangedFile[]): Promise<Result<void, AppError>> {
   const ids = files.flatMap(({ next }) => (next === undefined ? [] : parseDesiredLinkState(next).id));
-  if (ids.length === 0) return ok(undefined);
+  const consoleFile = await host.files.readText(CONSOLE_INTERFACE_FILE);
+  if (!consoleFile.ok) return consoleFile.error.code === "ENOENT" ? ok(undefined) : consoleFile;
   const network = await readNetwork(host);
   if (!network.ok) return network;
   const vlan = findConsoleVlanOn(network.value, ids);

@@ -137,14 +137,8 @@ export function lintNodeAddressesKept(change: LinksChange): readonly Finding[] {
 /** An address that no entry lists survives if its link is not reconfigured, or if it is a lease that is kept. */
 function keepsUndeclaredAddress(change: LinksChange, link: NetworkLink, address: string): boolean {
   const { links = [] } = change.proposal;
-  if (
-    link ===
-    findConsoleVlanOn(
-      change.network,
-      links.flatMap((entry) => interfaceIdsOf(entry, links)),
-    )
-  )
-    return false;
+  const listedIds = links.flatMap((entry) => interfaceIdsOf(entry, links));
+  if (link === findConsoleVlanOn(change.network, listedIds)) return false;
   if ([change.running, change.proposal].every((document) => findLinkEntry(document, link) === undefined)) return true;
   const isLease = link.addresses.some((own) => own.isDynamic && isSameIpAddress(own.address, address));
   return isLease && keepsLease(change, link, getIpFamily(address));

@@ -5,7 +5,6 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NetworkAnswer } from "../../api/network.ts";
 import { cctlPath, createTestCctlUser } from "../../sandbox/qemu/node.ts";
-import { carrierLateBy } from "../../sandbox/qemu/traits.ts";
 import { startVm } from "../../sandbox/qemu/vm.ts";
 import { LAN_ROUTER_ADDRESS, createTestLan } from "../netboot/lan.ts";
 import { createRawImage } from "./harness/disk.ts";
@@ -97,9 +96,12 @@ test(
     const [, oldName] = await type("", /address: (\S+) /);
     await vm.kill();
     await vm.stop();
-    const extraArgs = ["-global", "virtio-net-pci.addr=0x13"];
-    vm = await startVm({ ...machine, name: "static-address-again", lateCarrier: carrierLateBy(10), extraArgs });
+    // Another disk moves the network adapter to the next PCI slot.
+    const disks = [...machine.disks, { serial: "spare", sizeMiB: 64 }];
+    vm = await startVm({ ...machine, name: "static-address-again", disks });
+    await vm.setLink(false);
     await vm.console.expect(/health: \w+: no cable in enp/, LIMIT_MS);
+    await vm.setLink(true);
     await operator.enroll({ console: vm.console, address: ADDRESS }, "shop", LIMIT_MS, "role: single\n");
     await operator.waitInService("shop", LIMIT_MS);
     await vm.console.expect(/health: healthy\n/, LIMIT_MS);
