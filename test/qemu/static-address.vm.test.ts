@@ -131,7 +131,8 @@ test(
     await vm.kill();
     await vm.stop();
     const mac = "52:54:00:00:00:02";
-    vm = await startVm({ ...machine, name: "static-address-vlan", extraNicMacs: [mac] });
+    // A port that is alone on QEMU's hub cannot send, and the kernel then writes warnings to the console.
+    vm = await startVm({ ...machine, name: "static-address-vlan", extraNicMacs: [mac, "52:54:00:00:00:03"] });
     await vm.console.expect(/health: healthy\n/, LIMIT_MS);
     expect(await setAddress("198.51.100.7/32", "7", mac)).toBe(SAVED);
     const readVlans = async () => (await readInterfaces()).filter(({ kind }) => kind === "vlan");
