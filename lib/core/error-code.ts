@@ -75,6 +75,7 @@ export type ListedCode =
   | "compatible"
   | "confirm"
   | "conflict"
+  | "console-only"
   | "containerd"
   | "content-type"
   | "controllers"

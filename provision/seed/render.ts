@@ -7,7 +7,12 @@ import { getIpFamily } from "../../config/ip.ts";
 import { isMacAddress } from "../../config/names.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { NETWORKD_DIRECTORY, NETWORKD_FILE_PREFIX, renderNetworkdFiles } from "../../render/network.ts";
+import {
+  CONSOLE_LINK_FILE_PREFIX,
+  NETWORKD_DIRECTORY,
+  NETWORKD_FILE_PREFIX,
+  renderNetworkdFiles,
+} from "../../render/network.ts";
 import { isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
 import { linkMatchesId } from "../network/parse.ts";
 import { getsAddress, type NetworkdSetting, type SeedInterface } from "./model.ts";
@@ -16,9 +21,9 @@ import { planSeedMetrics, type SeedMetrics } from "./route-metrics.ts";
 /** networkd uses the first file that matches, and this prefix sorts after the document's files and before DHCP (80-). */
 export const SEED_LINK_FILE_PREFIX = "60-corium-seed-";
 
-/** Returns true for the networkd files that make a machine reachable: the document's links and the seed's. */
+/** Returns true for the networkd files that make a machine reachable: the document's links, the console's and the seed's. */
 export const isUplinkFileName = (name: string): boolean =>
-  name.startsWith(NETWORKD_FILE_PREFIX) || name.startsWith(SEED_LINK_FILE_PREFIX);
+  [NETWORKD_FILE_PREFIX, CONSOLE_LINK_FILE_PREFIX, SEED_LINK_FILE_PREFIX].some((prefix) => name.startsWith(prefix));
 
 /** Adds each entry that is skipped to `warnings`, and fails if that leaves none of the seed's addresses. */
 export function renderSeedLinkFiles(
