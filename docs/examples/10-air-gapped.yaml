@@ -9,7 +9,7 @@ addons:
   - name: whoami
     chart: oci://registry.vault.example.net/charts/whoami
     version: 1.10.0 # Give the chart's full version. With 1.10, every start of k0s would upgrade the release.
-    repository: # An oci:// chart needs this only for a password. Helm does not use the block registries.
+    repository: # An oci:// chart needs this for a password or a digest. Helm does not use the block registries.
       name: vault
       url: oci://registry.vault.example.net
       user: vault-1

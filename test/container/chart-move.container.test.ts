@@ -6,7 +6,6 @@ import { expectNothingPending } from "./cluster-file/checks.ts";
 import { describeRealLife } from "./cluster-life/describe-life.ts";
 import { expectVolumeKept, type LifeSite, writeToVolume } from "./cluster-life/site.ts";
 import { publishChart } from "./harness/chart-server.ts";
-import { eventually } from "./harness/eventually.ts";
 import { renderVolumeChart } from "./harness/workload.ts";
 
 const TAINT = { key: "node.cilium.io/agent-not-ready", value: "true", effect: "NoExecute" };
@@ -51,7 +50,7 @@ describeRealLife("a chart that moves", (step) => {
     await site.bootAndClaim(site.file.machines);
     await site.apply();
     expect(await getTaintKeys(site)).toContain(TAINT.key);
-    await eventually("the taint to be removed", () => site.node("s1").kubectl(["taint", "node/s1", `${TAINT.key}-`]));
+    await site.node("s1").kubectl(["taint", "node", "s1", `${TAINT.key}-`]);
     await expectNothingPending(site, site.file.machines);
   });
 
