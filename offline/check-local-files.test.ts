@@ -55,6 +55,15 @@ test.each([
   ["a kubeVersion that only Helm can read", withMetadata('kubeVersion: "!=1.20.0"'), 0, VALID],
   ["deep nesting", withMetadata(`a: ${"[".repeat(400_000)}`), 1, /Chart.yaml.* deep/],
   ["a Chart.yaml that is too large", withMetadata("#".repeat(2 ** 20)), 1, /Chart.yaml.* 1 MiB/],
+  ["a syntax error", withMetadata("a: b: c"), 1, /invalid Chart.yaml: .* line 4/],
+  ["no version", { "web/Chart.yaml": "name: web" }, 1, /not a complete/],
+  ["a garbled name", withMetadata("maintainers: [{name: Ren\ufffd\ufffd}]"), 0, VALID],
+  ["a key named corium", withMetadata("corium: tested"), 0, VALID],
+  ["a second YAML document", withMetadata("---\na: 1"), 0, VALID],
+  ["a requirements.yaml that empties the list", { ...NEEDS_SHOP, "web/requirements.yaml": "dependencies:" }, 0, VALID],
+  ["a dot in a path", { ...NEEDS_SHOP, "web/./charts/shop.tgz": bytes }, 0, VALID],
+  ["macOS metadata of a helper template", { "web/templates/.__helpers.tpl": "\0" }, 1, /macOS/],
+  ["macOS metadata of the notes", { "web/templates/._NOTES.txt": "\0" }, 0, VALID],
   ["a YAML directive", { "web/Chart.yaml": "%YAML 1.1\n---\nname: web\nversion: 1.0.0" }, 0, VALID],
 ])("validate checks a chart file with %s", async (_, files, status, output) => {
   const chart = await packTestChart("web", "", "1.0.0", files);

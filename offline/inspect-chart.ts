@@ -1,8 +1,9 @@
 /** Reads a chart archive, and finds the faults for which Helm refuses it on every cluster. */
+import { posix } from "node:path";
 import { createGunzip } from "node:zlib";
+import { parseForeignYaml } from "../config/foreign-yaml.ts";
 import { quoteUserText } from "../config/messages/codes.ts";
 import { getValueAtPath } from "../config/path.ts";
-import { type DecodedYaml, decodeYamlDocument } from "../config/yaml.ts";
 import { collectStream, pipeThroughZlib, streamFromChunks } from "../lib/archive/stream.ts";
 import { readTar } from "../lib/archive/tar-stream.ts";
 import { TAR_TYPE_FILE } from "../lib/archive/tar.ts";
@@ -21,7 +22,7 @@ export interface ChartFault {
 
 interface ChartContents {
   /** Chart.yaml, and the requirements.yaml in which older charts list their dependencies. */
-  readonly texts: ReadonlyMap<string, string>;
+  readonly metadataFiles: ReadonlyMap<string, Uint8Array>;
   /** The names of the archives and directories in charts/. */
   readonly subcharts: ReadonlySet<string>;
 }
@@ -38,32 +39,33 @@ const refuse = (reason: string, hint = "create it with `helm pull` or `helm pack
 export async function inspectChart(bytes: Uint8Array): Promise<Result<ChartMetadata, ChartFault>> {
   const contents = await readContents(bytes).catch(() => refuse(INCOMPLETE));
   if (!contents.ok) return contents;
-  const { texts, subcharts } = contents.value;
-  const { root, places, problems } = decodeMetadata(texts.get("Chart.yaml"));
-  const unreadable = root === undefined ? problems.find(({ code }) => code === "not-yaml") : undefined;
-  if (unreadable !== undefined && texts.has("Chart.yaml"))
-    return refuse(`has an invalid Chart.yaml: ${unreadable.message}`, "correct it, and run `helm package` again");
-  const version = places.get("version")?.source ?? "";
-  if (root === undefined || !/^[\w.+-]+$/.test(version)) return refuse(INCOMPLETE);
-  if (root["type"] === "library")
+  const { metadataFiles, subcharts } = contents.value;
+  const chart = parseMetadata(metadataFiles.get("Chart.yaml"));
+  if (!chart.ok) return refuse(`has an invalid Chart.yaml: ${chart.error}`, "correct it, and run `helm package` again");
+  const [version = "", kubeVersion, type] = ["version", "kubeVersion", "type"]
+    .map((key) => getValueAtPath(chart.value, [key]))
+    .map((value) => (typeof value === "string" ? value : undefined));
+  if (!/^[\w.+-]+$/.test(version)) return refuse(INCOMPLETE);
+  if (type === "library")
     return refuse("is a library chart, which Helm cannot install", "use an application chart that depends on it");
-  const dependencies = decodeMetadata(texts.get("requirements.yaml")).root?.["dependencies"] ?? root["dependencies"];
+  const dependencies = [parseMetadata(metadataFiles.get("requirements.yaml")), chart]
+    .map((file) => (file.ok ? getValueAtPath(file.value, ["dependencies"]) : undefined))
+    .find((listed) => listed !== undefined);
   const missing = findMissingDependency(dependencies, subcharts);
   if (missing !== undefined)
     return refuse(
       `lacks its dependency ${quoteUserText(missing)}`,
       "create it with `helm package --dependency-update`",
     );
-  return ok({ version, kubeVersion: places.get("kubeVersion")?.source });
+  return ok({ version, kubeVersion });
 }
 
-/** Applies a document's limits on size, depth and aliases. Unlike a document, the file may name its YAML version. */
-const decodeMetadata = (text = ""): DecodedYaml =>
-  decodeYamlDocument(text.replace(/^%YAML .*/m, ""), ["version", "dependencies"]);
+const parseMetadata = (bytes: Uint8Array = new Uint8Array()): Result<unknown, string> =>
+  parseForeignYaml(bytes, { ignoresLaterDocuments: true });
 
 /** Throws if the archive is damaged. */
 async function readContents(bytes: Uint8Array): Promise<Result<ChartContents, ChartFault>> {
-  const texts = new Map<string, string>();
+  const metadataFiles = new Map<string, Uint8Array>();
   const subcharts = new Set<string>();
   const entries = readTar(pipeThroughZlib(streamFromChunks(bytes), createGunzip()));
   for await (const { name, type, offset, sizeBytes, content } of entries) {
@@ -74,16 +76,15 @@ async function readContents(bytes: Uint8Array): Promise<Result<ChartContents, Ch
       );
     }
     if (type !== TAR_TYPE_FILE) continue;
-    if (/^\._[^/]*$|^[^/]+\/templates\/(?:.*\/)?\._[^/]*\.ya?ml$/.test(name))
+    if (/^\._[^/]*$|^[^/]+\/templates\/(?:.*\/)?\._[^/]*(?<!NOTES\.txt)$/.test(name))
       return refuse(`contains ${quoteUserText(name)}, which tar on macOS adds and Helm refuses`);
-    const path = name.split(/[/\\]/).slice(1).join("/");
-    if (path === "") return refuse(`contains ${quoteUserText(name)} outside the chart's directory`);
-    if (path === "Chart.yaml" || path === "requirements.yaml")
-      texts.set(path, (await collectStream(content)).toString());
+    const path = posix.join(...name.split(/[/\\]/).slice(1));
+    if (path === ".") return refuse(`contains ${quoteUserText(name)} outside the chart's directory`);
+    if (path === "Chart.yaml" || path === "requirements.yaml") metadataFiles.set(path, await collectStream(content));
     const [, subchart] = /^charts\/([^._/][^/]*)(?:\.tgz|\/Chart\.yaml)$/.exec(path) ?? [];
     if (subchart !== undefined) subcharts.add(subchart);
   }
-  return ok({ texts, subcharts });
+  return ok({ metadataFiles, subcharts });
 }
 
 /** Helm goes by the name inside each subchart, so file names count only when there are too few subcharts anyway. */

@@ -6,7 +6,7 @@ import { SeedField } from "./field-reader.ts";
 import { getsAddress, type SeedInterface } from "./model.ts";
 import { readNetworkVersion1 } from "./network-v1.ts";
 import { readNetworkVersion2 } from "./network-v2.ts";
-import { parseSeedYaml } from "./yaml.ts";
+import { parseForeignYaml } from "../../config/foreign-yaml.ts";
 
 /**
  * Adds each setting that is skipped to `warnings`. It fails if no address is left after that, so
@@ -16,7 +16,7 @@ export function parseNetworkConfig(
   bytes: Uint8Array,
   warnings: string[] = [],
 ): Result<readonly SeedInterface[], string> {
-  const yaml = parseSeedYaml(bytes);
+  const yaml = parseForeignYaml(bytes);
   if (!yaml.ok) return yaml;
   const value = getValueAtPath(yaml.value, ["network"]) ?? yaml.value;
   const isEmpty = z.strictObject({}).safeParse(value).success;

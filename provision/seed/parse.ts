@@ -5,13 +5,13 @@ import type { NoCloudSeed } from "../../config/source.ts";
 import { isMeantForCorium, unwrapUserData } from "../../config/user-data.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { decodeUserText } from "../../lib/core/text.ts";
-import { parseSeedYaml } from "./yaml.ts";
+import { parseForeignYaml } from "../../config/foreign-yaml.ts";
 
 const namesSchema = z.object({ "local-hostname": z.string().optional(), hostname: z.string().optional() });
 
 /** Returns the first label of the seed's host name, in lower case. */
 export function parseSeedHostname({ metaData, userData }: NoCloudSeed): Result<string | undefined, string> {
-  const meta = parseSeedYaml(metaData ?? new Uint8Array());
+  const meta = parseForeignYaml(metaData ?? new Uint8Array());
   if (!meta.ok) return err(`meta-data: ${meta.error}`);
   const names = namesSchema.safeParse(meta.value).data;
   if (names === undefined) return err("meta-data: expected a line such as 'local-hostname: node1'");
@@ -25,6 +25,6 @@ export function parseSeedHostname({ metaData, userData }: NoCloudSeed): Result<s
 function findUserDataHostname(userData: Uint8Array = new Uint8Array()): string | undefined {
   const plain = unwrapUserData(userData);
   if (!plain.ok || isMeantForCorium(decodeUserText(plain.value))) return undefined;
-  const parsed = parseSeedYaml(plain.value);
+  const parsed = parseForeignYaml(plain.value);
   return parsed.ok ? namesSchema.safeParse(parsed.value).data?.hostname : undefined;
 }

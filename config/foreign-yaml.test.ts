@@ -1,8 +1,10 @@
 import { expect, test } from "bun:test";
-import { parseSeedYaml } from "./yaml.ts";
+import { parseForeignYaml } from "./foreign-yaml.ts";
 
 test("keeps the spelling of scalars, merges maps, and takes the last of two equal keys", () => {
-  const parsed = parseSeedYaml(Buffer.from("%YAML 1.1\n---\na: &a {x: 0123, z: 1}\nb: {<<: *a, z: ~}\nc: 1\nc: True"));
+  const parsed = parseForeignYaml(
+    Buffer.from("%YAML 1.1\n---\na: &a {x: 0123, z: 1}\nb: {<<: *a, z: ~}\nc: 1\nc: True"),
+  );
   expect(parsed).toEqual({ ok: true, value: { a: { x: "0123", z: "1" }, b: { x: "0123", z: "" }, c: "True" } });
 });
 
@@ -14,7 +16,8 @@ test.each([
   ["large aliases", `a: &a ${"x".repeat(50_000)}\nb: [${"*a,".repeat(100)}]`, "4 MiB"],
   ["a list that contains itself", "a: &a [*a]", "100 levels"],
   ["a map that merges itself", "a: &a {<<: *a}", "100 levels"],
+  ["a second document", "a: 1\n---\nb: 2", "invalid YAML on line 2"],
   ["an alias without an anchor", "version: *a", "aliases must refer"],
 ])("refuses %s", (_, text, message) => {
-  expect(parseSeedYaml(Buffer.from(text))).toEqual({ ok: false, error: expect.stringContaining(message) });
+  expect(parseForeignYaml(Buffer.from(text))).toEqual({ ok: false, error: expect.stringContaining(message) });
 });

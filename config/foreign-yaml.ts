@@ -1,25 +1,19 @@
-/** Parses the YAML files of a seed, within a document's limits on size, depth and aliases. */
+/** Parses the YAML files of cloud-init and Helm, within a document's limits on size, depth and aliases. */
 import { type Document, isAlias, isMap, isScalar, isSeq, LineCounter } from "yaml";
-import {
-  MAX_ALIASED_CHARS,
-  MAX_DOCUMENT_BYTES,
-  MAX_YAML_DEPTH,
-  parseYamlStream,
-  resolveAliases,
-} from "../../config/compose.ts";
-import { listMapEntries } from "../../config/merge-keys.ts";
-import { yamlErrorMessages } from "../../config/messages/decode.ts";
-import { MAX_ALIASED_VALUES } from "../../config/yaml.ts";
-import { err, ok, type Result } from "../../lib/core/result.ts";
-import { decodeUserText } from "../../lib/core/text.ts";
+import { MAX_ALIASED_CHARS, MAX_DOCUMENT_BYTES, MAX_YAML_DEPTH, parseYamlStream, resolveAliases } from "./compose.ts";
+import { listMapEntries } from "./merge-keys.ts";
+import { yamlErrorMessages } from "./messages/decode.ts";
+import { MAX_ALIASED_VALUES } from "./yaml.ts";
+import { err, ok, type Result } from "../lib/core/result.ts";
+import { decodeUserText } from "../lib/core/text.ts";
 
 const TOO_DEEP = yamlErrorMessages.tooDeep().message;
 
 /**
  * Every scalar stays a string, so that a name such as 0123 keeps its spelling, and null is the empty string. An empty file
- * is an empty map. Of two equal keys the last one wins, as in cloud-init.
+ * is an empty map. Of two equal keys the last one wins, as in both tools.
  */
-export function parseSeedYaml(bytes: Uint8Array): Result<unknown, string> {
+export function parseForeignYaml(bytes: Uint8Array, { ignoresLaterDocuments = false } = {}): Result<unknown, string> {
   if (bytes.length > MAX_DOCUMENT_BYTES) return err("the file is larger than 1 MiB");
   const lines = new LineCounter();
   const failAt = (offset: number, problem = "invalid YAML") => err(`${problem} on line ${lines.linePos(offset).line}`);
@@ -28,7 +22,7 @@ export function parseSeedYaml(bytes: Uint8Array): Result<unknown, string> {
   const [document, second] = parsed.documents;
   if (document === undefined) return ok({});
   // The library's message quotes the text, which may hold a password.
-  const errorAt = document.errors[0]?.pos[0] ?? second?.range[0];
+  const errorAt = document.errors[0]?.pos[0] ?? (ignoresLaterDocuments ? undefined : second?.range[0]);
   if (errorAt !== undefined) return failAt(errorAt);
   try {
     return ok(toPlainValue(document) || {});
