@@ -11,10 +11,7 @@ const text = (expected: string, isValid: (value: string) => boolean) =>
   z.string(`expected ${expected}`).refine(isValid, `expected ${expected}`);
 
 const number = (max: number) =>
-  text(`a number up to ${max}`, (value) => /^\d+$/.test(value) && Number(value) <= max).transform(
-    // To the kernel, a metric or an MTU of 0 means the default.
-    (value) => Number(value) || undefined,
-  );
+  text(`a number up to ${max}`, (value) => /^\d+$/.test(value) && Number(value) <= max).transform(Number);
 
 /** A zone, as in fe80::1%eth0, is implied by the interface that the address is listed under. */
 const withoutZone = (address: string): string => address.replace(/%[\w.-]+$/, "");
@@ -27,7 +24,8 @@ export const seedValueSchemas = {
   domain: text("a domain name other than the root", (value) => isDnsName(value.replaceAll(/^~|\.$/g, ""))),
   mac: text("a MAC address", isMacAddress).transform(normalizeInterfaceMatch),
   name: text("an interface name", (value) => /^(?!!)[\w.:@*?![\]-]{1,32}$/.test(value)),
-  mtu: number(65_535),
+  /** An MTU of 0 means the default. */
+  mtu: number(65_535).transform((bytes) => bytes || undefined),
   metric: number(2 ** 32 - 1),
   flag: z.stringbool({ error: "expected true or false" }),
 } as const;

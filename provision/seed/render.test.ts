@@ -82,12 +82,18 @@ test.each([
   [v2("addresses: [192.0.2.7]"), "ethernets.ens18.addresses[0]: expected an IP address with its prefix length"],
   [v2("dhcp4: true", "eth0"), `eth0 must match exactly one of the interfaces ens18 (${MAC}), ens19`],
   [v2("match: {name: 'e*'}, addresses: [192.0.2.7/24]"), "e* must match exactly one"],
-  [v2("match: {name: 'e*'}, dhcp4: false"), "it leaves every interface without an address"],
+  [v2("match: {name: 'e*'}, dhcp4: false"), "it leaves every connected interface without an address"],
   [v2("match: {driver: ixgbe}"), "match: expected only name or macaddress"],
   [v2("dhcp4: true}, ens18: {", "eth0"), "eth0 must match exactly one"],
   [v2("adresses: [192.0.2.7/24]"), "ethernets.ens18.adresses is skipped"],
 ])("refuses %j", (text, message) => {
   expect(render(text)).toContain(message);
+});
+
+test("refuses a seed without addresses that takes DHCP from the only interface with a cable", () => {
+  const nics = NICS.map((each) => ({ ...each, hasCarrier: each.name === "ens18" }));
+  expect(render(v2("mtu: 9000"), nics)).toContain("without an address");
+  expect(render(v2("mtu: 9000", "ens19"), nics)).toBe("Name=ens19 MTUBytes=9000 DHCP=no");
 });
 
 const ADDRESS = "addresses: [10.1.0.7/24]";
@@ -102,6 +108,9 @@ test.each([
   [twoV2(`${ADDRESS}, routes: [{to: default, via: 10.1.0.1, metric: 300}]`, "dhcp4: true"), "812 612"],
   [twoV2("dhcp4: true, dhcp4-overrides: {route-metric: 1}", `${ADDRESS}, gateway4: 10.1.0.1`), "513 512"],
   [twoV1("type: static6, address: 'fd00::7', gateway: 'fd00::1'", "type: dhcp6, metric: 50"), "1536 562"],
+  [twoV1("type: dhcp, metric: 50", "type: dhcp, metric: 0"), "562 512"],
+  [twoV2("dhcp4: true", "dhcp4: true, dhcp4-overrides: {route-metric: 0}"), "612 512"],
+  [twoV1("type: static6, address: 'fd00::7', gateway: 'fd00::1', metric: 0", "type: dhcp6, metric: 50"), "1536 562"],
   [twoV1("type: dhcp, metric: 4294967295", "type: dhcp"), "4294967295 612"],
 ])("prefers the second interface of %j", (text, metrics) => {
   expect(render(text, NICS, /(?<=Metric=)\d+/g)).toBe(metrics);

@@ -37,7 +37,8 @@ export function renderSeedLinkFiles(
   const used = [...new Set(entryByNic.values())];
   if (!used.some(getsAddress)) {
     if (interfaces.some(getsAddress)) return err(problems[0] ?? "");
-    if (used.length > 0 && entryByNic.size === nics.length) return err("it leaves every interface without an address");
+    const keepsDhcp = nics.some((nic) => nic.hasCarrier && !entryByNic.has(nic));
+    if (used.length > 0 && !keepsDhcp) return err("it leaves every connected interface without an address");
   }
   warnings.push(...problems.map((problem) => `an entry is skipped: ${problem}`), ...used.flatMap(lintInterface));
   const metrics = { 4: planSeedMetrics(interfaces, 4), 6: planSeedMetrics(interfaces, 6) };

@@ -18,10 +18,13 @@ export interface SeedMetrics {
 /** Once a seed states one metric, its other routes need the defaults against which that metric was chosen. */
 export function planSeedMetrics(interfaces: readonly SeedInterface[], family: 4 | 6): SeedMetrics {
   const addressed = interfaces.filter(getsAddress);
+  // To the kernel, 0 means the default. Only DHCPv4 has a default of its own, which 0 overrides.
+  const statedForDhcp = ({ dhcpMetrics }: SeedInterface): number | undefined =>
+    family === 4 ? dhcpMetrics?.[4] : dhcpMetrics?.[6] || undefined;
   const metrics = addressed
-    .flatMap(({ routes, dhcpMetrics }) => [
-      dhcpMetrics?.[family],
-      ...routes.filter(({ to }) => getIpFamily(to) === family).map(({ metric }) => metric),
+    .flatMap((entry) => [
+      statedForDhcp(entry),
+      ...entry.routes.filter(({ to }) => getIpFamily(to) === family).map(({ metric }) => metric || undefined),
     ])
     .filter((metric) => metric !== undefined);
   const [lowest] = metrics.toSorted((a, b) => a - b);
@@ -30,11 +33,11 @@ export function planSeedMetrics(interfaces: readonly SeedInterface[], family: 4 
       // Among routes without a metric, the earlier interface wins.
       const index = addressed.indexOf(entry);
       if (lowest === undefined) return shift(index);
-      return shift(stated ?? (family === 4 ? Math.min(index, lowest - 1) : KERNEL_IPV6_METRIC + index));
+      return shift(stated || (family === 4 ? Math.min(index, lowest - 1) : KERNEL_IPV6_METRIC + index));
     },
-    ofDhcp({ dhcp6, dhcpMetrics }) {
-      const usual = family === 4 || dhcp6 ? NETPLAN_DHCP_METRIC : KERNEL_IPV6_METRIC + addressed.length;
-      return lowest === undefined ? undefined : shift(dhcpMetrics?.[family] ?? usual);
+    ofDhcp(entry) {
+      const usual = family === 4 || entry.dhcp6 ? NETPLAN_DHCP_METRIC : KERNEL_IPV6_METRIC + addressed.length;
+      return lowest === undefined ? undefined : shift(statedForDhcp(entry) ?? usual);
     },
   };
 }
