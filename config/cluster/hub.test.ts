@@ -53,6 +53,10 @@ test("another peer joins the hub, and replaces it only if it routes the operator
   expect(renderController(withPeers(otherHub))).toMatchObject(withPeers(otherHub));
 });
 
+test("an empty list of peers keeps a machine off the hub", () => {
+  expect(renderController(withPeers())).toMatchObject(withPeers());
+});
+
 test("a mistake in the hub's peer is reported where it is written", () => {
   const peer = { publicKey: PEER.publicKey };
   const all = withPeers({ ...peer, presharedKey: "short" });

@@ -87,8 +87,8 @@ function withHubPeer(machine: MachineEntry, hub: ClusterHub): Tree | undefined {
   const list = getTree(machine.fields, "wireguard");
   const tunnel = findHubInterface(machine);
   const peers = getTree(tunnel, "peers");
-  if (list?.kind !== "list" || tunnel === undefined || peers?.kind !== "list" || usesOtherHub(peers.items, hub))
-    return list;
+  if (list?.kind !== "list" || tunnel === undefined || peers?.kind !== "list") return list;
+  if (peers.items.length === 0 || usesOtherHub(peers.items, hub)) return list;
   const items = mergePeers(getTreeItems(buildPeers(hub)), peers.items, []);
   return {
     ...list,
