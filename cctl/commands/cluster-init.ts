@@ -2,6 +2,7 @@
 import { dirname, join } from "node:path";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
+import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
 import { printJsonOrYaml } from "../shell/print-response.ts";
@@ -84,7 +85,8 @@ export const clusterInitCommand: CctlCommand = {
     if (!written.ok) return written;
     const schema = join(dirname(file), SCHEMA_FILE_NAME);
     await writeSchema(context, schema);
-    if (context.output === "text") context.io.out(`wrote ${file}; edit it, then run: cctl cluster apply -f ${file}\n`);
+    if (context.output === "text")
+      context.io.out(`wrote ${file}; edit it, then run: cctl cluster apply -f ${shellQuote(file)}\n`);
     else printJsonOrYaml(context, { file, schema });
     return ok(cctlExitCodes.done);
   },
@@ -99,6 +101,8 @@ async function writeSchema({ files, io, output }: CctlContext, path: string): Pr
   const written = await files.write(path, text, { mode: 0o644, isNew: true });
   if (!written.ok) {
     const problem = existing.ok ? `${path} differs from this release's schema, and was kept` : written.error.message;
-    io.err(`cctl: warning: ${problem}\n  hint: to write the schema for your editor, run: cctl schema > ${path}\n`);
+    io.err(
+      `cctl: warning: ${problem}\n  hint: to write the schema for your editor, run: cctl schema > ${shellQuote(path)}\n`,
+    );
   } else if (output === "text") io.out(`wrote ${path}, with which your editor completes and checks the fields\n`);
 }

@@ -34,6 +34,8 @@ test("cluster init writes the schema where the file's modeline points, and keeps
   host.put("/sites/corium.schema.json", "{}");
   expect((await init("/sites/c.yaml")).err).toContain("cctl schema > /sites/corium.schema.json");
   expect(host.text("/sites/corium.schema.json")).toBe("{}");
+  host.put("/my sites/corium.schema.json", "{}");
+  expect((await init("/my sites/a.yaml")).err).toContain("cctl schema > '/my sites/corium.schema.json'");
   expect((await init("-")).out).not.toContain("$schema");
 });
 
