@@ -72,7 +72,9 @@ async function exportNodes(context: CctlContext, args: ParsedArguments): Promise
     );
   }
   const curl = exported.map((node) => curlLine(store, node));
-  const jobs = await exportScrapeJobs(context, pins.value, queried.value);
+  // Prometheus refuses two jobs of one name, so an export of only some nodes is named after the first of them.
+  const jobSuffix = args.positionals.length > 0 && exported[0] ? `-${exported[0].node}` : "";
+  const jobs = await exportScrapeJobs(context, pins.value, queried.value, jobSuffix);
   if (!jobs.ok) return jobs;
   const prometheus = { scrape_configs: jobs.value };
   if (context.output === "text") {
@@ -132,6 +134,7 @@ async function exportScrapeJobs(
   context: CctlContext,
   pins: readonly PinnedNode[],
   { there, away }: NodeQueryResults<{ readonly address: string; readonly pem: string }>,
+  jobSuffix: string,
 ): Promise<Result<readonly object[], AppError>> {
   const trusted = await updateTrustedCertificates(
     context.store,
@@ -151,5 +154,5 @@ async function exportScrapeJobs(
       const labels = { node: name, ...(site && { cluster: site.name }) };
       return { address: reachedAt.get(fingerprint) ?? address, labels, pem: trusted.value.get(fingerprint) };
     });
-  return ok(buildScrapeJobs(context.store, targets));
+  return ok(buildScrapeJobs(context.store, targets, jobSuffix));
 }

@@ -42,9 +42,13 @@ function selectServerName({ pem }: ScrapeTarget): string {
 }
 
 /** Builds one job for each server name, because a job can verify only one. */
-export const buildScrapeJobs = (store: CctlStore, targets: readonly ScrapeTarget[]): readonly object[] =>
+export const buildScrapeJobs = (
+  store: CctlStore,
+  targets: readonly ScrapeTarget[],
+  jobSuffix: string,
+): readonly object[] =>
   [...Map.groupBy(targets, selectServerName)].map(([serverName, own]) => ({
-    job_name: serverName === COMMON_NODE_SERVER_NAME ? "corium" : `corium-${serverName}`,
+    job_name: (serverName === COMMON_NODE_SERVER_NAME ? "corium" : `corium-${serverName}`) + jobSuffix,
     scheme: "https",
     tls_config: {
       ca_file: store.path("nodeCertificates"),

@@ -103,6 +103,12 @@ test("an export keeps a site that is down in the job, and stops trusting a forgo
   expect(countTrusted()).toBe(5);
 });
 
+test("separate exports of named nodes give different job names, as Prometheus requires", async () => {
+  using sites = await start("shop");
+  for (const name of ["pos-1", "pos-2"])
+    expect((await sites.cctl(`pki export ${name}`)).out).toMatch(new RegExp(`job_name: corium.*-${name}\n`));
+});
+
 test("cctl names the kubeconfig of an older node after its site", async () => {
   using sites = await start();
   const answer = { kubeconfig: fakeKubeconfig("https://shop.invalid"), server: "https://shop.invalid", warnings: [] };
