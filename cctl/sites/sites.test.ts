@@ -73,6 +73,36 @@ test("a backup does not count for an older controller that only has the same clu
   expect(await sites.list()).toEqual(["shop unknown healthy"]);
 });
 
+test("older single nodes with one cluster name are separate sites", async () => {
+  using sites = await start("shop");
+  for (const { name } of sites.machinesOf(0)) sites.change(0, name, { role: "single", clusterID: undefined });
+  expect(await sites.list()).toContain(`shop@${sites.machinesOf(0)[1]?.address} none healthy`);
+});
+
+test("a node that stops reporting its cluster's ID stays in its site", async () => {
+  using sites = await start("shop");
+  await sites.list();
+  sites.change(0, "pos-2", { clusterID: undefined });
+  expect(await sites.list()).toEqual(["shop 3h5m healthy"]);
+});
+
+test("the last backup is unknown while the controller that may have made it is down", async () => {
+  using sites = await start("shop");
+  sites.change(0, "pos-2", { role: "controller" });
+  await sites.list();
+  sites.machinesOf(0)[0]?.close();
+  expect(await sites.list()).toEqual(["shop unknown unreachable", "shop unknown healthy"]);
+});
+
+test("a record that now describes another site does not merge the two", async () => {
+  using sites = await start("depot", "shop");
+  for (const { name } of sites.machinesOf(0)) sites.change(0, name, { clusterID: undefined });
+  for (const site of [0, 1]) {
+    sites.record(site, "shop");
+    expect(await sites.list()).toEqual(["depot 3h5m healthy", "shop 3h12m healthy"]);
+  }
+});
+
 test("a rehearsal is not a node of its original, and a backup from the future has no age", async () => {
   using sites = await start("shop");
   sites.change(0, "pos-1", { backup: { schedule: "daily", good: { name: "b", at: "2999-01-01", sizeBytes: 1 } } });

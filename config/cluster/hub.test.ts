@@ -38,13 +38,14 @@ test("a machine gets a tunnel that routes only the operators, and no new restric
 const withPeers = (...peers: readonly object[]): object => ({ wireguard: [{ name: "hub0", peers }] });
 const GENERATED_PEER = { ...PEER, allowedIPs: HUB.operators, persistentKeepalive: 25 };
 
-test.each([{ presharedKeyFrom: { file: "/etc/corium/secrets/psk" } }, { endpoint: "192.0.2.1:51820" }])(
-  "%j in the hub's peer keeps its other fields",
-  (fields) => {
-    const rendered = renderController(withPeers({ publicKey: PEER.publicKey, ...fields }));
-    expect(rendered).toMatchObject(withPeers({ ...GENERATED_PEER, ...fields }));
-  },
-);
+test.each([
+  { presharedKeyFrom: { file: "/etc/corium/secrets/psk" } },
+  { endpoint: "192.0.2.1:51820" },
+  { allowedIPs: HUB.operators },
+])("%j in the hub's peer keeps its other fields", (fields) => {
+  const rendered = renderController(withPeers({ publicKey: PEER.publicKey, ...fields }));
+  expect(rendered).toMatchObject(withPeers({ ...GENERATED_PEER, ...fields }));
+});
 
 test("another peer joins the hub, and replaces it only if it routes the operators", () => {
   const other = { publicKey: fakeMeshPublicKey("other"), endpoint: "192.0.2.1:51820", allowedIPs: ["10.201.0.0/24"] };

@@ -170,6 +170,10 @@ describe("a chart's source", () => {
       "accepts a login for both",
       from(chart, `repository: {name: r, url: oci://r.example, ${login}}`) + registry(login),
     ],
+    [
+      "accepts a login that k0s.patch gives to Helm",
+      `${from(chart)}${registry(login)}k0s: {patch: {spec: {extensions: {helm: {repositories: [{name: r, url: oci://r.example, username: u, password: p}]}}}}}`,
+    ],
     ["accepts a login for another host", from("chart: oci://s.example/a") + registry(login)],
   ]);
 

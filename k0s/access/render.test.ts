@@ -13,7 +13,14 @@ users: [{ name: user, user: { token: key-${site} } }]
 `;
 
 test("leaves a kubeconfig as it is if it already has its names or is malformed", () => {
-  for (const text of [withSiteNames(fromK0s("a"), "shop"), "", "a: [", "clusters: [1]\ncontexts: [1]\nusers: [1]"])
+  const withoutCa = fromK0s("a").replace("authority-data", "authority");
+  for (const text of [
+    withoutCa,
+    withSiteNames(fromK0s("a"), "shop"),
+    "",
+    "a: [",
+    "clusters: [1]\ncontexts: [1]\nusers: [1]",
+  ])
     expect(withSiteNames(text, "other")).toBe(text);
 });
 

@@ -68,7 +68,8 @@ test.each([
   expect(render(text)).toBe(expected);
 });
 
-test("a machine's only interface matches any name, but not another MAC address", () => {
+test("a machine's only interface matches any name, but not lo or another MAC address", () => {
+  expect(render(v2("addresses: [192.0.2.7/32]", "lo"), NICS.slice(1))).toContain("must match exactly one");
   expect(render(v2("dhcp4: true", "eth0"), NICS.slice(1))).toBe("Name=ens19 DHCP=yes");
   expect(render(v2(`dhcp4: true, match: {macaddress: ${MAC}}`), NICS.slice(1))).toContain("must match exactly one");
 });
@@ -163,6 +164,12 @@ test.each([
   [v2(`${ADDRESS}, routes: [{to: default, via: 10.1.0.1, table: 7}]`), "routing tables are not supported"],
   [v2(`${ADDRESS}, routes: [{to: 10.2.0.0/16, type: blackhole}]`), "ethernets.ens18.routes[0] is skipped"],
   [v2(`${ADDRESS}, routes: [{to: default, via: nowhere}]`), "routes[0].via: expected an IP address"],
+  [v2(`${ADDRESS}, routes: [{to: nowhere}]`), "expected a destination"],
+  [v2(`${ADDRESS}, routes: [{to: "::/0", via: 10.1.0.1}]`), "expected an IPv6 gateway"],
+  [v2(`${ADDRESS}, routes: [{to: 10.2.0.1, scope: host}]`), "expected global or link"],
+  [v2(`${ADDRESS}, dhcp6: true, link-local: []`), "always has a link-local address"],
+  [v2(`${ADDRESS}, link-local: [${"ipv6,".repeat(65)}]`), "only the first 64 entries"],
+  [v1(`{${SUBNET}}`).replace(/]$/, ", {type: nameserver, interface: eth7}]"), "DNS settings need an interface"],
   [v2(`${ADDRESS}, routing-policy: [{table: 7}]`), "ens18.routing-policy is skipped"],
   [v2(`${ADDRESS}, dhcp4-overrides: {use-hostname: true}`), "use-hostname is skipped"],
   [v2(`${ADDRESS}, match: {name: ens18, driver: igb}`), "match.driver is skipped"],
