@@ -8,6 +8,10 @@ test("keeps the spelling of scalars, merges maps, and takes the last of two equa
   expect(parsed).toEqual({ ok: true, value: { a: { x: "0123", z: "1" }, b: { x: "0123", z: "" }, c: "True" } });
 });
 
+test("accepts every line ending that YAML allows", () => {
+  expect(parseForeignYaml(Buffer.from("a: 1\rb: 2\r\n"))).toEqual({ ok: true, value: { a: "1", b: "2" } });
+});
+
 test.each([
   ["nested brackets", "[".repeat(400_000), "more than 100 levels deep on line 1"],
   ["deep indentation", Array.from({ length: 102 }, (_, depth) => `${" ".repeat(depth)}a:`).join("\n"), "100 levels"],

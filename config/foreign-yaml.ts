@@ -17,7 +17,7 @@ export function parseForeignYaml(bytes: Uint8Array, { ignoresLaterDocuments = fa
   if (bytes.length > MAX_DOCUMENT_BYTES) return err("the file is larger than 1 MiB");
   const lines = new LineCounter();
   const failAt = (offset: number, problem = "invalid YAML") => err(`${problem} on line ${lines.linePos(offset).line}`);
-  const parsed = parseYamlStream(decodeUserText(bytes), lines, (document) => document);
+  const parsed = parseYamlStream(decodeUserText(bytes).replace(/\r\n?/g, "\n"), lines, (document) => document);
   if (parsed.kind !== "composed") return failAt(parsed.offset, parsed.kind === "too-deep" ? TOO_DEEP : undefined);
   const [document, second] = parsed.documents;
   if (document === undefined) return ok({});
