@@ -22,6 +22,7 @@ test.each([
   ["etcd member c3", false, true],
   ["disk S6PNNJ0X", false, false],
   ["clock", false, false],
+  ["dns", false, false],
   ["node", true, true],
   ["virtual address", true, true],
   ["overlay wg0", true, true],

@@ -9,7 +9,7 @@ import { usesCni } from "../../k0s/pod-network.ts";
 /** Without these, the machine does not do its part in the cluster, no matter since when they have failed. */
 const MEMBERSHIP_CHECKS = /^(?:k0s|node|address|cluster|virtual address|stood down|overlay .*)$/;
 /** These describe the site, which a run cannot have changed. A new machine reports them only once it is in service. */
-const SITE_CHECKS = /^(?:disk .*|space .*|ups|clock|backup|volume-backup)$/;
+const SITE_CHECKS = /^(?:disk .*|space .*|ups|clock|dns|backup|volume-backup)$/;
 /** A failed add-on does not match the file, so it also fails every later run. */
 const ADDON_CHECKS = /^add-on /;
 const CONFIG_CHECK = "configuration";

@@ -10,10 +10,14 @@ test.each([
   ["an outage is reported once", "", "+-----", 1, ["warning"]],
   ["one response ends the outage", "", "+---+", 0, ["warning", "info"]],
   ["an endpoint with a name needs DNS from the start", "cluster: {endpoint: k8s.example.net}", "---", 1, ["warning"]],
+  ["a name that resolves without DNS does not", "cluster: {endpoint: own-name}", "---", 0, []],
 ])("%s", async (_, fields, responses, problems, events) => {
   let responds = false;
   const host = {
-    ...fakeHost({ files: { "/run/systemd/resolve/resolv.conf": "nameserver 192.0.2.1\n" } }),
+    ...fakeHost({
+      files: { "/run/systemd/resolve/resolv.conf": "nameserver 192.0.2.1\n" },
+      programs: { getent: ({ argv }) => (argv.includes("own-name") ? "192.0.2.50 STREAM\n" : "") },
+    }),
     probeDns: async () => responds,
   };
   const { document } = parseDocument(`role: controller\n${fields}`, { nowMs: 0 });

@@ -1,9 +1,9 @@
 /**
  * Reports when DNS stops working. A site without internet access may never have DNS, so silent servers are a problem
- * only if they have responded before, or if the node must resolve its cluster's endpoint.
+ * only if they have responded before, or if the cluster's endpoint does not resolve without them.
  */
 import type { Document } from "../../config/document.ts";
-import { isHostName } from "../../provision/first-boot/probe-network.ts";
+import { isHostName, resolveName } from "../../provision/first-boot/probe-network.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
   type Watcher,
@@ -32,6 +32,9 @@ export function createDnsWatcher(
   let failures = 0;
   let message: string | undefined;
 
+  const isEndpointUnresolved = async ({ cluster: { endpoint } }: Document): Promise<boolean> =>
+    endpoint !== undefined && isHostName(endpoint) && (await resolveName(watch.host, endpoint, 4_000)).length === 0;
+
   async function poll(): Promise<void> {
     const document = watch.document();
     if (document === undefined) return;
@@ -39,9 +42,8 @@ export function createDnsWatcher(
     const responding = await findRespondingDnsServers(watch.host, servers);
     const proven = servers.filter((server) => responding.includes(server) || memory.value.includes(server));
     if (responding.length > 0) memory.value = proven.toSorted();
-    const { endpoint } = document.cluster;
-    const isExpected = proven.length > 0 || (endpoint !== undefined && isHostName(endpoint));
-    failures = isExpected && responding.length === 0 ? failures + 1 : 0;
+    const isMissed = responding.length === 0 && (proven.length > 0 || (await isEndpointUnresolved(document)));
+    failures = isMissed ? failures + 1 : 0;
     const before = message;
     message = failures < FAILURES_TO_REPORT ? undefined : describeDnsOutage(servers);
     if (message === before) return;
