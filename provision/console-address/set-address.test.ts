@@ -6,6 +6,7 @@ import { CONSOLE_INTERFACE_FILE, NETWORKD_DIRECTORY, renderNetworkdFiles } from 
 import { MachineDied, fakeHost } from "../../test/support/fake-host.ts";
 import { FAKE_INTERFACE_MACS, fakeNetwork } from "../../test/support/fake-network.ts";
 import { lintNodeAddressesKept } from "../network/lint.ts";
+import { findNetworkOutage } from "../network/outage.ts";
 import { readNetwork } from "../network/read.ts";
 import { describeMissingSiteAddress } from "../network/site.ts";
 import { applyConfigPartFiles } from "../parts/change.ts";
@@ -103,6 +104,21 @@ test("the reset of an encrypted system keeps the address, and removing it leaves
   const { host, addresses } = await machineWith(TAGGED);
   const kept = await collectKeptFiles(host, nodePaths(), new Uint8Array());
   expect(kept.ok && Object.keys(kept.value).filter((path) => path.includes("console"))).toHaveLength(3);
-  await removeConsoleAddress(host);
+  await removeConsoleAddress(host, { replacesKeptLinks: false });
   expect([addresses(), host.paths(NETWORKD_DIRECTORY)]).toEqual([[], []]);
+});
+
+test("a pulled cable is reported with the name of the port, not that of the VLAN", async () => {
+  const network = await readNetwork((await machineWith(TAGGED)).host);
+  if (!network.ok) throw new Error(network.error.message);
+  const links = network.value.links
+    .filter(({ name }) => name !== "eno2")
+    .map((link) => ({ ...link, hasCarrier: false }));
+  const [document, nodeIp] = [documentWith(""), "192.0.2.11"];
+  for (const outage of [
+    findNetworkOutage(document, { nodeIp }, links, new Map([[nodeIp, "console.7"]])),
+    findNetworkOutage(document, { nodeIp }, links),
+    findNetworkOutage(document, {}, links),
+  ])
+    expect(outage?.message).toBe("waiting for a carrier on eno1");
 });

@@ -20,11 +20,15 @@ type Warnings = Promise<Result<readonly string[], AppError>>;
 
 const LINK_WAIT = { timeoutMs: 10_000, intervalMs: 1_000 };
 
-/** With `replacesKeptLinks`, the link files that a reset has kept are removed, because they would take precedence. */
+export interface ConsoleAddressOptions {
+  /** If true, the link files that a reset has kept are removed, because they would take precedence. */
+  readonly replacesKeptLinks: boolean;
+}
+
 export async function setConsoleAddress(
   host: Host,
   setting: StaticAddressBody,
-  { replacesKeptLinks }: { readonly replacesKeptLinks: boolean },
+  { replacesKeptLinks }: ConsoleAddressOptions,
 ): Warnings {
   const network = await readNetwork(host);
   if (!network.ok) return network;
@@ -43,8 +47,16 @@ export async function setConsoleAddress(
   return replaced.ok ? ok(await findAddressWarnings(host, setting, files)) : replaced;
 }
 
-export async function removeConsoleAddress(host: Host): Warnings {
-  const removed = await replaceFiles(host, [], [CONSOLE_INTERFACE_FILE]);
+export async function removeConsoleAddress(host: Host, { replacesKeptLinks }: ConsoleAddressOptions): Warnings {
+  const own = await listConsoleLinkFiles(host);
+  if (!own.ok) return own;
+  const kept = replacesKeptLinks ? await listNetworkdFiles(host, NETWORKD_FILE_PREFIX) : ok([]);
+  if (!kept.ok) return kept;
+  if (own.value.length + kept.value.length === 0)
+    return fail("conflict", "no address was set at the console", {
+      hint: "change any other static address where it is set: in the document's links, a seed or ip=",
+    });
+  const removed = await replaceFiles(host, [], [CONSOLE_INTERFACE_FILE, ...kept.value]);
   return removed.ok ? ok([]) : removed;
 }
 

@@ -6,7 +6,7 @@ import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { getLinkId } from "../../render/network.ts";
 import { listGlobalAddresses, type NetworkLink } from "../machine/facts.ts";
 import { linkMatchesId } from "./parse.ts";
-import { describeAwaitedOnLinks, describeMissingSiteAddress, listSiteLinks } from "./site.ts";
+import { describeAwaitedOnLinks, describeMissingSiteAddress, listSiteLinks, toCabledLinks } from "./site.ts";
 
 export interface NetworkOutage {
   /** What is awaited, such as `waiting for a carrier on eno1`. */
@@ -37,7 +37,9 @@ export function findNetworkOutage(
   const family = missing.includes(":") ? 6 : 4;
   const isEmpty = (link: NetworkLink): boolean => listGlobalAddresses(link, family).length === 0;
   const waitOn = (awaited: readonly NetworkLink[], isCertain: boolean): NetworkOutage | undefined =>
-    awaited.length === 0 ? undefined : { message: `waiting for ${describeAwaitedOnLinks(awaited, "or")}`, isCertain };
+    awaited.length === 0
+      ? undefined
+      : { message: `waiting for ${describeAwaitedOnLinks(toCabledLinks(awaited, network), "or")}`, isCertain };
   if (spec !== undefined)
     return waitOn(
       siteLinks.filter((link) => linkMatchesId(link, getLinkId(spec)) && !link.hasCarrier),

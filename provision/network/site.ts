@@ -3,7 +3,7 @@ import type { Document } from "../../config/document.ts";
 import { getIpFamily, normalizeIp } from "../../config/ip.ts";
 import { overlayNodeAddress } from "../../k0s/addresses.ts";
 import { listLinkMembers } from "../../render/network.ts";
-import { isBmcLink, listGlobalAddresses, listUplinks } from "../machine/facts.ts";
+import { isBmcLink, isConsoleVlan, isPhysicalNic, listGlobalAddresses, listUplinks } from "../machine/facts.ts";
 import type { NetworkLink, NetworkState } from "../machine/facts.ts";
 import { linkMatchesId } from "./parse.ts";
 
@@ -15,6 +15,15 @@ export function listSiteLinks(document: Pick<Document, "links">, network: Networ
     (link) => !leadsOnlyToBmc(link) && !members.some((id) => linkMatchesId(link, id)),
   );
 }
+
+/** Replaces the console's VLAN by its port. The operator did not choose the VLAN's name, and it has no socket. */
+export const toCabledLinks = (links: readonly NetworkLink[], network: NetworkState): readonly NetworkLink[] => [
+  ...new Set(
+    links.map(
+      (link) => network.links.find((nic) => isConsoleVlan(link) && isPhysicalNic(nic) && nic.mac === link.mac) ?? link,
+    ),
+  ),
+];
 
 /** Names what links without an address are waiting for, such as `a DHCP lease on eno1 or a carrier on eno2`. */
 export function describeAwaitedOnLinks(links: readonly NetworkLink[], conjunction: "or" | "and"): string {
@@ -38,7 +47,7 @@ export const findRequiredFamily = (document: Document): 4 | 6 | undefined =>
 export function describeMissingSiteAddress(document: Document, network: NetworkState): string | undefined {
   const links = listSiteLinks(document, network);
   if (links.some((link) => listGlobalAddresses(link, findRequiredFamily(document)).length > 0)) return undefined;
-  return `waiting for ${links.length === 0 ? "a network interface" : describeAwaitedOnLinks(links, "or")}`;
+  return `waiting for ${links.length === 0 ? "a network interface" : describeAwaitedOnLinks(toCabledLinks(links, network), "or")}`;
 }
 
 /** Finds the link that the first matching hint names. A hint is an interface's name, MAC address or IP address. */

@@ -41,3 +41,7 @@ test.each([
   expect(play([...FIELDS.slice(0, at), text]).lines[0]).toContain(problem);
   expect(play(FIELDS.toSpliced(at, 0, text))).toEqual(play(FIELDS));
 });
+
+test("ignores a comma after the last DNS server", () => {
+  expect(play(FIELDS.with(2, `${FIELDS[2]},`))).toEqual(play(FIELDS));
+});

@@ -33,7 +33,7 @@ export function* startAddressDialogue(name: string, isInService: boolean): ApiDi
   const body = yield* promptForSettings(nic);
   const effect =
     body === undefined
-      ? ["this will remove the address that was set at this console"]
+      ? ["this will remove the address that was set here, and links kept by a reset"]
       : [
           `this will set ${describeStaticAddress(body)}`,
           "it replaces an address that was set here before, and links kept by a reset",
@@ -89,4 +89,4 @@ function* promptForOptionalField(label: string, findProblem: FieldCheck): Dialog
   return reply === "-" ? undefined : reply;
 }
 
-const splitList = (text: string): string[] => text.split(/[ ,]+/);
+const splitList = (text: string): string[] => text.match(/[^ ,]+/g) ?? [text];

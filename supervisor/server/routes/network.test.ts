@@ -78,3 +78,14 @@ test("leaves a document's interface alone, but replaces the links that a reset h
   expect((await set()).status).toBe(200);
   expect([fake.text(DOCUMENT_FILE), network.addressesOf("eno1")]).toEqual([undefined, [SETTING.address]]);
 });
+
+test("a removal fails if it has nothing to remove, and returns a reset node to DHCP", async () => {
+  const { call, state, fake } = await createNode();
+  const remove = (as = localAdminIdentity("console")) => call("DELETE", "/v1/network/address", { as });
+  fake.put(DOCUMENT_FILE, "[Match]\nName=eno1\n");
+  expect(await remove()).toMatchObject({ status: 409, text: expect.stringContaining("no address was set") });
+  expect(state.events.last()).toEqual([]);
+  state.meta.set("held", "1");
+  expect((await remove(operatorCaller("admin"))).json).toMatchObject({ reason: "console-only" });
+  expect([(await remove()).status, fake.text(DOCUMENT_FILE)]).toEqual([200, undefined]);
+});

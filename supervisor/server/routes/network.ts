@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { describeStaticAddress } from "../../../api/messages/network.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
+import type { Host } from "../../../lib/core/ports.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import {
   findAddressProblem,
@@ -9,7 +10,11 @@ import {
   findGatewayProblem,
   findVlanProblem,
 } from "../../../provision/console-address/lint.ts";
-import { removeConsoleAddress, setConsoleAddress } from "../../../provision/console-address/set-address.ts";
+import {
+  type ConsoleAddressOptions,
+  removeConsoleAddress,
+  setConsoleAddress,
+} from "../../../provision/console-address/set-address.ts";
 import { readNetwork } from "../../../provision/network/read.ts";
 import { formatOperationBusyMessage } from "../../../state/model.ts";
 import { describeRequester } from "../../../state/requester.ts";
@@ -70,10 +75,9 @@ export const NETWORK_ROUTES: readonly Route[] = [
     schema: addressSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: (context) =>
-      changeAddress(context, `set the address ${describeStaticAddress(context.body)}`, ({ host, state }) => {
-        const replacesKeptLinks = state.meta.get("held") !== undefined && state.documents.latest() === undefined;
-        return setConsoleAddress(host, context.body, { replacesKeptLinks });
-      }),
+      changeAddress(context, `set the address ${describeStaticAddress(context.body)}`, (host, options) =>
+        setConsoleAddress(host, context.body, options),
+      ),
   }),
   {
     id: "removeConsoleAddress",
@@ -81,7 +85,7 @@ export const NETWORK_ROUTES: readonly Route[] = [
     path: "/v1/network/address",
     role: "admin",
     summary: "Remove the static address that was set at the console; only for the node's own console",
-    run: (context) => changeAddress(context, "removed the static address", ({ host }) => removeConsoleAddress(host)),
+    run: (context) => changeAddress(context, "removed the static address", removeConsoleAddress),
   },
 ];
 
@@ -105,7 +109,7 @@ async function handleGetNetwork({ services, query, requester }: RouteContext): P
 async function changeAddress(
   { services, requester }: RouteContext,
   summary: string,
-  change: (services: ApiServices) => Promise<Result<readonly string[], AppError>>,
+  change: (host: Host, options: ConsoleAddressOptions) => Promise<Result<readonly string[], AppError>>,
 ): Promise<RouteResult<"setConsoleAddress">> {
   const { host, state } = services;
   if (requester.kind === "operator") {
@@ -118,7 +122,8 @@ async function changeAddress(
     // A first boot may be waiting for this very address.
     if (running !== undefined && running.kind !== "bootstrap")
       return problem(409, formatOperationBusyMessage(running), { reason: "busy" });
-    const changed = await change(services);
+    const replacesKeptLinks = state.meta.get("held") !== undefined && state.documents.latest() === undefined;
+    const changed = await change(host, { replacesKeptLinks });
     if (!changed.ok) {
       const { code } = changed.error;
       return problem(code === "conflict" ? 409 : 503, formatErrorForResponse(changed.error), { reason: code });
