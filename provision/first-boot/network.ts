@@ -34,6 +34,7 @@ import {
 import {
   RESOLVED_CONFIG_FILE,
   NETWORKD_FILE_PREFIX,
+  CONSOLE_INTERFACE_FILE,
   NETWORKD_DIRECTORY,
   renderDnsFiles,
   renderNetworkdFiles,
@@ -89,7 +90,13 @@ export async function verifyKeptNetworkOrRevert(ports: FirstBootNetworkDependenc
     if (!text.ok) return text;
     files.push({ path, mode: 0o644, content: text.value });
   }
-  const verdict = await applyLinksOrRevert(ports, files);
+  // The verification takes minutes, during which the operator may replace these links at the console.
+  const readConsoleAddress = async (): Promise<string | undefined> => {
+    const text = await ports.host.files.readText(CONSOLE_INTERFACE_FILE);
+    return text.ok ? text.value : undefined;
+  };
+  const before = await readConsoleAddress();
+  const verdict = await applyLinksOrRevert(ports, files, async () => (await readConsoleAddress()) !== before);
   if (verdict.ok && verdict.value.kind !== "up")
     ports.warn(`network settings kept from before the reset: ${describeFailedLinks(verdict.value)}`);
   return verdict.ok ? ok(undefined) : verdict;
@@ -202,6 +209,7 @@ const describeFailedLinks = ({ reason, isRolledBack }: FailedLinks): string =>
 async function applyLinksOrRevert(
   ports: FirstBootNetworkDependencies,
   files: readonly RenderedFile[],
+  isReplaced = async (): Promise<boolean> => false,
 ): Promise<Result<LinksVerdict, AppError>> {
   const { host, report, warn } = ports;
   report("configuring the document's network links");
@@ -217,10 +225,12 @@ async function applyLinksOrRevert(
       () => report(`${reason}; trying the boot-time network settings`),
     );
   const bootNetworkProblems = await waitForBootNetwork();
+  if (await isReplaced()) return ok({ kind: "up" });
   const second = await tryLinks(ports, files);
   if (!second.ok || second.value.kind === "up") return second;
+  if (await isReplaced()) return ok({ kind: "up" });
   // The links have come up only now, so their gateway has not been compared with that of the boot network.
-  if (kind === "down" && second.value.kind === "cut-off") return applyLinksOrRevert(ports, files);
+  if (kind === "down" && second.value.kind === "cut-off") return applyLinksOrRevert(ports, files, isReplaced);
   if (bootNetworkProblems.length === 0) {
     const rolledBack = await replaceLinkFiles(ports, []);
     if (!rolledBack.ok) return rolledBack;
