@@ -36,6 +36,9 @@ test.each([
   ["192.0.2.10", 1, "own address"],
   ["2001:db8::1", 1, "IPv4 address"],
   ["dns.example.net", 2, "invalid DNS server"],
+  ["192.0.2.10/0", 0, "invalid address"],
+  ["fe80::10/64", 0, "is reserved"],
+  ["192.0.2.1 192.0.2.2 192.0.2.3 192.0.2.4", 2, "at most 3"],
   ["4095", 3, "1 to 4094"],
 ])("explains why %s is wrong, and asks for that field again", (text, at, problem) => {
   expect(play([...FIELDS.slice(0, at), text]).lines[0]).toContain(problem);
@@ -44,4 +47,10 @@ test.each([
 
 test("ignores a comma after the last DNS server", () => {
   expect(play(FIELDS.with(2, `${FIELDS[2]},`))).toEqual(play(FIELDS));
+});
+
+test("a single address may have its gateway in another subnet", () => {
+  expect(play(["192.0.2.10/32", "198.51.100.1", "-", "-", "n1"]).request?.body).toMatchObject({
+    gateway: "198.51.100.1",
+  });
 });

@@ -90,3 +90,8 @@ test("the menu fits the screen and has no control characters, whatever the heade
   expect(lines.length).toBeLessThan(TERMINAL_ROWS);
   for (const line of lines) expect(line).toMatch(new RegExp(`^[ -~]{1,${TERMINAL_COLUMNS}}$`));
 });
+
+test("repeats the menu after an unknown key, but not after its own echoed line", async () => {
+  expect((await play(["?"])).output.match(/this node is locked/g)).toHaveLength(2);
+  expect((await play(["name: n1"])).output.match(/this node is locked/g)).toHaveLength(1);
+});

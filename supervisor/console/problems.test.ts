@@ -227,3 +227,9 @@ test("a first boot that waits for the clock says so once", () => {
   expect(lines).toContain("problem: the clock is wrong; press s to set it");
   expect(renderSerialChanges(lines, waitingForClock("2010-01-01T00:02Z"))).toBe("");
 });
+
+test("never says healthy beside a problem that the API has not reported", async () => {
+  const view = await (await createHealthyNode()).viewAfterMinutes();
+  const lines = renderStatusLines({ ...view, boot: { mode: "disk", problems: ["/var is not mounted"] } });
+  expect(lines).toContain("health: degraded: /var is not mounted");
+});

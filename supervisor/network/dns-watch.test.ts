@@ -1,7 +1,10 @@
-import { expect, test } from "bun:test";
+import { expect, mock, spyOn, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { markBootstrapped } from "../../test/support/status-fixture.ts";
+import { createDaemonWatches } from "../watches/all.ts";
 import { createDnsWatcher } from "./dns-watch.ts";
 
 test.each([
@@ -35,4 +38,32 @@ test.each([
   }
   expect(watch.healthProblems()).toHaveLength(problems);
   expect<unknown>(state.events.last().map(({ severity }) => severity)).toEqual(events);
+});
+
+function createDaemon() {
+  const [state, probeDns] = [createInMemoryState(), mock(async () => true)];
+  markBootstrapped(state, "role: controller\n");
+  state.meta.set("in-service-at-ms", "1");
+  const host = { ...fakeHost({ files: { "/run/systemd/resolve/resolv.conf": "nameserver 192.0.2.1\n" } }), probeDns };
+  const daemon = { host, state, paths: nodePaths(), config: {} } as unknown as Parameters<
+    typeof createDaemonWatches
+  >[0];
+  return { state, probeDns, watches: createDaemonWatches(daemon) };
+}
+
+test.each([
+  ["a restored node queries", {}, 1],
+  ["a rehearsal does not query", { rehearsal: {} }, 0],
+])("%s its DNS servers", async (_, record, queries) => {
+  const { state, probeDns, watches } = createDaemon();
+  state.meta.set("restored", JSON.stringify(record));
+  await watches.dns.round();
+  expect(probeDns).toHaveBeenCalledTimes(queries);
+});
+
+test("checks again when an operation ends, because it may have corrected dns.servers", () => {
+  const { watches } = createDaemon();
+  const wake = spyOn(watches.dns, "wake");
+  watches.wake();
+  expect(wake).toHaveBeenCalled();
 });

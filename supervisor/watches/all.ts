@@ -184,6 +184,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       [
         config,
         ownMachineWatches.addons,
+        ownMachineWatches.dns,
         ownMachineWatches.ethernet,
         etcd,
         datastore,

@@ -63,6 +63,8 @@ test("refuses a remote admin, invalid input, unreadable interfaces and a change 
   expect((await set(SETTING, operatorCaller("admin"))).json).toMatchObject({ reason: "console-only" });
   expect((await set({ ...SETTING, dnsServers: ["192.0.2.1\nDHCP=yes"] })).text).toContain("invalid DNS server");
   expect((await set({ ...SETTING, interface: "kube-bridge" })).text).toContain("available interfaces: eno1, eno2");
+  for (const field of [{ address: "192.0.2.10" }, { gateway: "198.51.100.1" }, { vlan: 4095 }])
+    expect((await set({ ...SETTING, ...field })).status).toBe(400);
   fake.programs.delete("ip");
   expect((await set()).status).toBe(503);
   beginOperation({ host: fake, state, version: "1" }, "install", { kind: "console" });
@@ -88,4 +90,22 @@ test("a removal fails if it has nothing to remove, and returns a reset node to D
   state.meta.set("held", "1");
   expect((await remove(operatorCaller("admin"))).json).toMatchObject({ reason: "console-only" });
   expect([(await remove()).status, fake.text(DOCUMENT_FILE)]).toEqual([200, undefined]);
+});
+
+test("the first boot after a reset accepts an address, but keeps the links of its new document", async () => {
+  const { set, state, fake } = await createNode();
+  state.meta.set("held", "1");
+  state.documents.add({ text: "role: single", atMs: 1, requester: { kind: "console" }, origin: "enroll" });
+  beginOperation({ host: fake, state, version: "1" }, "bootstrap", { kind: "console" });
+  fake.put(DOCUMENT_FILE, "[Match]\nName=eno1\n");
+  expect((await set({ ...SETTING, interface: "eno2" })).status).toBe(200);
+  expect(fake.text(DOCUMENT_FILE)).toBeDefined();
+});
+
+test("a rehearsal keeps its address, and does not contact the original's endpoint", async () => {
+  const { set, state, check } = await createNode();
+  markBootstrapped(state, "role: controller\ncluster: {endpoint: k8s.example.net}\n");
+  state.meta.set("restored", JSON.stringify({ rehearsal: { of: {} } }));
+  expect((await check()).at(-1)).toStartWith("check endpoint: skipped");
+  expect((await set()).json).toMatchObject({ reason: "rehearsal" });
 });
