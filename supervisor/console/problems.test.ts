@@ -233,3 +233,15 @@ test("never says healthy beside a problem that the API has not reported", async 
   const lines = renderStatusLines({ ...view, boot: { mode: "disk", problems: ["/var is not mounted"] } });
   expect(lines).toContain("health: degraded: /var is not mounted");
 });
+
+test.each([
+  ["readiness unknown", "Kubernetes has not reported whether the node is ready"],
+  ["not ready", "the node is not ready to run pods"],
+  ["starting for the first time", "Kubernetes is starting"],
+])("the health line for %p has no URL to read out", async (state, summary) => {
+  const { node, ...view } = await (await createHealthyNode()).viewAfterMinutes();
+  const message = `${state}: https://localhost:6443/api/v1/nodes/n1 refused the connection`;
+  const health = { verdict: "degraded", uptimeSeconds: 1, checks: [{ name: "node", ok: false, message }] } as const;
+  const lines = renderStatusLines({ ...view, ...(node && { node: { ...node, health } }) });
+  expect(lines.filter(isHealthOrProblem)).toEqual([`health: degraded: ${summary}`, expect.stringContaining(message)]);
+});

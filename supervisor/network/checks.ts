@@ -10,7 +10,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { formatIsoMinute } from "../../provision/first-boot/clock.ts";
 import { isHostName, isKubernetesApiResponding, resolveName } from "../../provision/first-boot/probe-network.ts";
 import { findOwnAddressOnLink } from "../../provision/machine/addresses.ts";
-import { findDefaultRoute, type NetworkState } from "../../provision/machine/facts.ts";
+import { findDefaultRoute, isPhysicalNic, type NetworkState } from "../../provision/machine/facts.ts";
 import { isClockSynced } from "../../provision/machine/read-clock.ts";
 import { findLinkById } from "../../provision/network/parse.ts";
 import { describeDnsOutage, findRespondingDnsServers, readDnsServers } from "./dns.ts";
@@ -61,6 +61,8 @@ async function runNetworkChecks(
 
 /** A router responds to ARP and neighbour discovery even if it drops pings. */
 async function checkGateway(host: Host, network: NetworkState): Promise<Outcome> {
+  if (!network.links.some((link) => isPhysicalNic(link) && link.hasCarrier))
+    return failed("no interface has a carrier; check the cable and the switch");
   const { device = "", gateway } =
     findDefaultRoute(network.routes.filter((route) => route.gateway !== undefined)) ?? {};
   const link = findLinkById(network, device);

@@ -109,3 +109,9 @@ test("a rehearsal keeps its address, and does not contact the original's endpoin
   expect((await check()).at(-1)).toStartWith("check endpoint: skipped");
   expect((await set()).json).toMatchObject({ reason: "rehearsal" });
 });
+
+test("the gateway check names the cable if no interface has a carrier", async () => {
+  const { network, check } = await createNode();
+  network.unplugged = ["eno1", "eno2"];
+  expect((await check()).join()).toContain("gateway: failed: no interface has a carrier");
+});
