@@ -120,7 +120,7 @@ const FAULTS: [name: string, inject: Fault, health: string, firstProblem: RegExp
     "no lease",
     ({ network }) => (network.lease = undefined),
     "unhealthy: no DHCP lease on eno1",
-    /^no DHCP lease on eno1; .*press e/,
+    /^no DHCP lease on eno1; check the router$/,
   ],
   [
     "another lease",
@@ -244,4 +244,11 @@ test.each([
   const health = { verdict: "degraded", uptimeSeconds: 1, checks: [{ name: "node", ok: false, message }] } as const;
   const lines = renderStatusLines({ ...view, ...(node && { node: { ...node, health } }) });
   expect(lines.filter(isHealthOrProblem)).toEqual([`health: degraded: ${summary}`, expect.stringContaining(message)]);
+});
+
+test("suggests a static address to a node that is not in service and has no lease", async () => {
+  const { node: _, ...view } = await (await createHealthyNode()).viewAfterMinutes();
+  expect(renderStatusLines({ ...view, awaitedNetwork: "waiting for a DHCP lease on eno1" })).toContain(
+    "problem: no DHCP lease on eno1; check the router, or press e to set a static address",
+  );
 });

@@ -75,7 +75,11 @@ export function listConsoleProblems(view: ConsoleView): readonly ConsoleProblem[
     ok ? [] : [{ name, message }],
   );
   const others = findUncheckedProblems(view).filter(({ name }) => failed.every((check) => check.name !== name));
-  return [...failed, ...others].toSorted((a, b) => rank(a) - rank(b)).map(describeProblem);
+  // On a node in service, another address would stop k0s, and `e` refuses the interfaces in its document.
+  const suggestsAddress = !isProvisioned(view.node) && view.diskMove === undefined;
+  return [...failed, ...others]
+    .toSorted((a, b) => rank(a) - rank(b))
+    .map((each) => describeProblem(each, suggestsAddress));
 }
 
 /** Most health checks run only on a node in service, and none is available without the API. */
@@ -96,9 +100,10 @@ function findUncheckedProblems({
   return Object.entries(messages).flatMap(([name, message]) => (message ? [{ name, message }] : []));
 }
 
-function describeProblem({ name, message }: HealthProblem): ConsoleProblem {
+function describeProblem({ name, message }: HealthProblem, suggestsAddress: boolean): ConsoleProblem {
   const labelled = `${name}: ${message.replace(CHANGING_AMOUNTS, "")}`;
-  const cause = name === "network" ? describeOutage(message) : SELF_DESCRIBING.has(name) ? message : labelled;
+  const cause =
+    name === "network" ? describeOutage(message, suggestsAddress) : SELF_DESCRIBING.has(name) ? message : labelled;
   const [, fix] = FIXES.find(([pattern]) => pattern.test(labelled)) ?? [];
   const plain = SUMMARIES.find(([pattern]) => pattern.test(labelled));
   return {
@@ -109,10 +114,10 @@ function describeProblem({ name, message }: HealthProblem): ConsoleProblem {
 }
 
 /** Rewords the text of `describeAwaitedOnLinks`. A port with a cable is taken for the one that is meant to work. */
-function describeOutage(message: string): string {
+function describeOutage(message: string, suggestsAddress: boolean): string {
   const [, withCable] = /a DHCP lease on (.*?)(?: or a carrier|$)/.exec(message) ?? [];
   if (withCable !== undefined)
-    return `no DHCP lease on ${withCable}; check the router, or press e to set a static address`;
+    return `no DHCP lease on ${withCable}; check the router${suggestsAddress ? ", or press e to set a static address" : ""}`;
   const [, withoutCable] = /a carrier on (.*)/.exec(message) ?? [];
   return withoutCable === undefined
     ? `${message}; connect a supported adapter, and press l for driver errors`
