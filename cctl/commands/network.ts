@@ -1,20 +1,13 @@
 /** Implements `cctl status NODE --network`. */
 import { formatNetworkLines } from "../../api/messages/network.ts";
 import { explainTooOld } from "../client/too-old.ts";
-import { escapeControlChars } from "../output/printable.ts";
+import { formatEscapedLines } from "../output/printable.ts";
 import { describeResponse } from "../shell/outcome.ts";
 import { readNode } from "../shell/read.ts";
 
 export const showNetworkReport = readNode(async (client) => {
   const response = await client.get("/v1/network?check=true");
-  if (response.ok)
-    return describeResponse(
-      response,
-      (network) =>
-        `${formatNetworkLines(network)
-          .map((line) => escapeControlChars(line))
-          .join("\n")}\n`,
-    );
+  if (response.ok) return describeResponse(response, (network) => formatEscapedLines(formatNetworkLines(network)));
   return explainTooOld(
     response.error,
     `${client.label} runs an older release that has no network report`,

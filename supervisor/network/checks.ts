@@ -6,6 +6,7 @@ import { parseKubeconfigCredentials } from "../../k0s/membership/parse.ts";
 import { valueAt } from "../../k0s/merge.ts";
 import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { probeAddressOwners } from "../../k0s/vip/probe.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { formatIsoMinute } from "../../provision/first-boot/clock.ts";
 import { isHostName, isKubernetesApiResponding, resolveName } from "../../provision/first-boot/probe-network.ts";
@@ -105,7 +106,7 @@ async function checkEndpoint(host: Host, document: Document | undefined): Promis
 async function findApiServer({ files }: Host, { cluster, ha, k0s }: Document): Promise<string | undefined> {
   const name = cluster.endpoint ?? getVirtualIp(ha);
   const port = Number(valueAt(k0s.patch, ["spec", "api", "port"]) ?? 6443);
-  if (name !== undefined) return `https://${name.includes(":") ? `[${name}]` : name}:${port}`;
+  if (name !== undefined) return `https://${formatNodeAddress({ host: name, port })}`;
   for (const path of [KUBELET_KUBECONFIG_PATH, ADMIN_KUBECONFIG_PATH]) {
     const text = await files.readText(path);
     if (text.ok) return parseKubeconfigCredentials(text.value)?.server;
