@@ -11,7 +11,7 @@ import { countFlushesWithData } from "./harness/commit-order.ts";
 import { createRawImage } from "./harness/disk.ts";
 import { createMirroredSystemOverlays } from "./harness/installed.ts";
 import { openVmNodeOnDisks } from "./harness/one-node.ts";
-import { prepareEarlierRelease } from "./harness/released-image.ts";
+import { EARLY_RELEASE, prepareEarlierRelease } from "./harness/released-image.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 import { createReplaceableCctl } from "./harness/replaceable-cctl.ts";
 import { UPGRADE_TIMEOUT_MS, createUpgradeDataDisks, wrapUpgradeTestNode } from "./harness/upgraded-node.ts";
@@ -26,7 +26,7 @@ const PARITY_ARRAY = `  - { name: parity, level: 5, devices: ${PARITY_DEVICES}, 
 const DIRECTORIES = ["/var/lib/corium", "/var", "/var/lib/k0s", "/srv/parity"];
 const FILES = DIRECTORIES.map((directory) => `${directory}/cargo`).join(" ");
 
-const { image, program } = await prepareEarlierRelease("upgrade-from-release");
+const { image, program } = await prepareEarlierRelease("upgrade-from-release", EARLY_RELEASE);
 const client = createReplaceableCctl(program);
 afterAll(() => client.remove());
 const operator = await createTestCctlUser({ command: [client.path] });

@@ -1,6 +1,6 @@
 // budget: 5400 s
 /**
- * Sets a node up with the image and the cctl of an earlier release, and upgrades it with the files of this one. A
+ * Sets a node up with the image and the cctl of the last release, and upgrades it with the files of this one. A
  * release has no root shell, so from then on the test sees only what an operator sees.
  */
 import { expect, test } from "bun:test";
@@ -14,7 +14,7 @@ import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { createSystemDiskOverlay } from "./harness/installed.ts";
 import { type SingleVmNode, openVmNodeOnDisks } from "./harness/one-node.ts";
 import { findReleaseFile, prepareRehearsal } from "./harness/rehearsal.ts";
-import { prepareEarlierRelease } from "./harness/released-image.ts";
+import { LAST_RELEASE, prepareEarlierRelease } from "./harness/released-image.ts";
 import { createReplaceableCctl } from "./harness/replaceable-cctl.ts";
 import { UPGRADE_TIMEOUT_MS, createUpgradeDataDisks, wrapUpgradeTestNode } from "./harness/upgraded-node.ts";
 
@@ -37,12 +37,12 @@ async function readBelongings(node: SingleVmNode, kubeconfig: string, kubePort: 
 }
 
 test(
-  "a node, its data, its kubeconfig and the cctl store of an earlier release all work with this release",
+  "a node, its data, its kubeconfig and the cctl store of the last release all work with this release",
   async () => {
     const directory = mkdtempSync(join(tmpdir(), "corium-to-release-"));
     const release = join(directory, "release");
     await prepareRehearsal(release);
-    const { image, program } = await prepareEarlierRelease("upgrade-to-release");
+    const { image, program } = await prepareEarlierRelease("upgrade-to-release", LAST_RELEASE);
     const client = createReplaceableCctl(program);
     const operator = await createTestCctlUser({ command: [client.path] });
     const disks = [await createSystemDiskOverlay(image, directory), ...(await createUpgradeDataDisks(directory))];

@@ -5,7 +5,7 @@ import { chooseTestK0s } from "../../../sandbox/container/k0s.ts";
 import { runHostTool } from "./disk.ts";
 import { findEarlierReleaseImage, locateImageFiles, type TestImage } from "./image.ts";
 
-/** The first release with cluster files. The VM tests upgrade from it, which crosses the most changes. */
+/** The first release with cluster files. An upgrade from it crosses the most changes. */
 export const EARLY_RELEASE = "8d5b85a8";
 export const LAST_RELEASE = "f788c7af";
 const repository = join(import.meta.dir, "../../..");
@@ -33,13 +33,13 @@ export interface EarlierRelease {
   readonly program: string;
 }
 
-/** Returns the build that CORIUM_VM_EARLIER_IMAGE names, or builds the early release into a directory called `name`. */
-export async function prepareEarlierRelease(name: string): Promise<EarlierRelease> {
+/** Returns the build that CORIUM_VM_EARLIER_IMAGE names, or builds the commit into a directory called `name`. */
+export async function prepareEarlierRelease(name: string, commit: string): Promise<EarlierRelease> {
   const given = findEarlierReleaseImage();
   if (given !== undefined) return { image: given, program: join(dirname(given.iso), "corium") };
-  const checkout = getCheckout(EARLY_RELEASE);
+  const checkout = getCheckout(commit);
   const out = join(checkout, "out", name);
-  await buildRelease(EARLY_RELEASE, ["--k0s", "sim", "--dev-shell", "--out", out]);
+  await buildRelease(commit, ["--k0s", "sim", "--dev-shell", "--out", out]);
   return { image: locateImageFiles(out), program: join(checkout, "out/corium") };
 }
 
