@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { openCctlStore } from "../../cctl/store/store.ts";
-import { fakeHost } from "../support/fake-host.ts";
+import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 
 export const readFixture = (path: string): Buffer => readFileSync(join(import.meta.dir, "testdata", path));
 
@@ -16,4 +16,24 @@ export function openReleasedStore(commit: string) {
     host.put(path, content, { mode: Number.parseInt(mode, 8) });
   const { files, clock, random } = host;
   return { files, clock, random, store: openCctlStore(files, "/home/ann/.corium") };
+}
+
+interface NodeIdentity {
+  readonly address: string;
+  readonly fingerprint: string;
+}
+
+/** Writes an operator's files for story nodes, each of which has a new port and certificate in every run. */
+export function putReleasedFiles<Node extends NodeIdentity>(
+  operator: FakeHost,
+  released: { readonly nodes: readonly Node[]; readonly files: Readonly<Record<string, string>> },
+  findRunning: (node: Node) => NodeIdentity,
+): void {
+  for (const [path, written] of Object.entries(released.files)) {
+    const text = released.nodes.reduce((result, node) => {
+      const { address, fingerprint } = findRunning(node);
+      return result.replaceAll(node.address, address).replaceAll(node.fingerprint, fingerprint);
+    }, written);
+    operator.put(path, text);
+  }
 }

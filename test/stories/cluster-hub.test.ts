@@ -4,7 +4,9 @@ import { openNodeConnection } from "../../lib/client/connection.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { deriveWireguardPublicKey } from "../../wireguard/key.ts";
-import { overlayPrivateKeyPath } from "../../wireguard/render.ts";
+import { generatedWgKeyMarkerPath, overlayPrivateKeyPath } from "../../wireguard/render.ts";
+import { putReleasedFiles } from "../released/fixtures.ts";
+import releasedSite from "../released/testdata/f788c7af/tunnel.json";
 import { fakeMeshPublicKey } from "../support/cluster-files.ts";
 import type { CctlRunOptions } from "../support/run-cctl.ts";
 import { createClusterSite } from "./cluster-site.ts";
@@ -37,6 +39,8 @@ test("a site is set up on its LAN, and the same file then changes nothing throug
     const { machine } = await site.boot(name, 11 + at);
     const key = Buffer.alloc(32, 64 + 8 * at).toString("base64");
     machine.put(overlayPrivateKeyPath("hub0"), `${key}\n`);
+    machine.put(overlayPrivateKeyPath("wg0"), `${Buffer.alloc(32, 96 + 8 * at).toString("base64")}\n`);
+    machine.put(generatedWgKeyMarkerPath("wg0"), "");
     keys.push(deriveWireguardPublicKey(key));
   }
   site.write(NAMES, HEAD);
@@ -56,6 +60,14 @@ test("a site is set up on its LAN, and the same file then changes nothing throug
     "https://127.0.0.11:6443 kubernetes",
     "https://10.200.7.11:6443 kubernetes",
   ]);
+});
+
+test("the file and the tunnel records of f788c7af reach that release's site through the hub", async () => {
+  for (const { name, document } of releasedSite.nodes)
+    expect(site.node(name).state.baseline.get()?.document.text).toBe(document);
+  putReleasedFiles(site.operator, releasedSite, ({ name }) => site.node(name));
+  const applied = await site.apply("--yes", connectFrom("office", []));
+  expect(applied).toMatchObject({ status: 0, out: expect.stringContaining("cluster shop: no change") });
 });
 
 test("nodes in service plan a changed tunnel only with --tunnel", async () => {

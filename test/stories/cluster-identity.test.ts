@@ -5,6 +5,7 @@ import { type AddressInfo, connect, createServer } from "node:net";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { PinnedNode } from "../../cctl/store/pins.ts";
 import { listRecoveryKeys } from "../../cctl/store/recovery-keys.ts";
+import { putReleasedFiles } from "../released/fixtures.ts";
 import releasedStore from "../released/testdata/store-8d5b85a8.json";
 import { createQuietCctlContext } from "../support/boot-media.ts";
 import { type ClusterSite, createClusterSite } from "./cluster-site.ts";
@@ -280,14 +281,7 @@ test("the store and the files of 8d5b85a8 work unedited, with nodes of that rele
   await create("shop.yaml", "shop, endpoint: 10.0.0.50", [11, 21, 22]);
   await create("depot.yaml", "depot", [13, 23]);
   downgrade(11, 21, 22, 13, 23);
-  for (const [path, written] of Object.entries(releasedStore.files)) {
-    // A story node has a new port and certificate in each run.
-    const text = releasedStore.nodes.reduce((result, { address, fingerprint }) => {
-      const node = nodeOf(hostsIn(address)[0] ?? 0);
-      return result.replaceAll(address, node.address).replaceAll(fingerprint, node.fingerprint);
-    }, written);
-    site.operator.put(path, text);
-  }
+  putReleasedFiles(site.operator, releasedStore, ({ address }) => nodeOf(hostsIn(address)[0] ?? 0));
   await run("pki issue --name bob --role admin --to /bob");
   for (const [name, numbers] of Object.entries({ shop: [11, 21, 22], depot: [13, 23] })) {
     for (const store of [STORE, "/bob"]) {
