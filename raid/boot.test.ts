@@ -33,6 +33,10 @@ afterAll(() => directories.forEach((directory) => rmSync(directory, { recursive:
 function machine(options: {
   members: number;
   trickle?: boolean;
+  /** The number of members once udev has worked off its queue. */
+  membersAfterSettle?: number;
+  /** What mdadm prints when it assembles. */
+  mdadmOutput?: string;
   canStart?: boolean;
   running?: boolean;
   /** The number of members that the kernel reports missing once the array runs. It is 0 if only a spare is absent. */
@@ -59,10 +63,11 @@ function machine(options: {
       : `mkdir -p ${state}; echo clean > ${state}/array_state; echo ${options.degraded ?? 1} > ${state}/degraded`;
   put(
     "bin/mdadm",
-    `#!/bin/sh\necho "$@" >> ${root}/log\ncase "$1" in\n--detail) echo MD_UUID=${uuid} ;;\n--assemble) ${start} ;;\nesac\n`,
+    `#!/bin/sh\necho "$@" >> ${root}/log\ncase "$1" in\n--detail) echo MD_UUID=${uuid} ;;\n--assemble) printf '${options.mdadmOutput ?? ""}' >&2; ${start} ;;\nesac\n`,
     0o755,
   );
-  put("bin/udevadm", `#!/bin/sh\necho "udevadm $1" >> ${root}/log\n`, 0o755);
+  const probe = options.membersAfterSettle === undefined ? ":" : `echo ${options.membersAfterSettle} > ${root}/members`;
+  put("bin/udevadm", `#!/bin/sh\necho "udevadm $1" >> ${root}/log\n${probe}\n`, 0o755);
   const more = options.trickle === true ? `echo $((n + 1)) > ${root}/members` : ":";
   put(
     "bin/lsblk",
@@ -99,16 +104,28 @@ describe("arrays assemble", () => {
     expect(result.mdadm.length).toBe(1);
   });
 
+  test("uses a member that is still in udev's queue at the timeout", () => {
+    const result = machine({ members: 1, membersAfterSettle: 2 })("assemble", "0");
+    expect(result).toMatchObject({ status: 0, stdout: "" });
+    expect(result.mdadm.at(-1)).toEndWith("--run /dev/vd0 /dev/vd1");
+  });
+
+  test("passes mdadm's messages on, except that udev is late with the array's link", () => {
+    const started = "mdadm: /dev/md/data has been started with 2 drives.\n";
+    const mdadmOutput = `${started}mdadm: timeout waiting for /dev/md/data\n`;
+    expect(machine({ members: 2, mdadmOutput })("assemble")).toMatchObject({ status: 0, stderr: started });
+  });
+
   test("starts the array degraded after the timeout if a member is missing, and reports it", () => {
     const result = machine({ members: 1 })("assemble");
     expect(result).toMatchObject({ status: 0, stdout: "array data is DEGRADED: started with 1 of 2 members\n" });
-    expect(result.mdadm.map(isAssembleCall)).toEqual([true]);
+    expect(result.mdadm.map((line) => isAssembleCall(line) || line)).toEqual(["udevadm settle", true]);
   });
 
   test("starts the array after the timeout if a spare is missing, and does not call it degraded", () => {
     const result = machine({ members: 1, degraded: 0 })("assemble");
     expect(result).toMatchObject({ status: 0, stdout: "array data is missing a spare: started with 1 of 2 members\n" });
-    expect(result.mdadm.map(isAssembleCall)).toEqual([true]);
+    expect(result.mdadm.map((line) => isAssembleCall(line) || line)).toEqual(["udevadm settle", true]);
   });
 
   test("identifies the array by UUID only, never by kernel name", () => {
@@ -122,7 +139,10 @@ describe("arrays assemble", () => {
     expect(line.split(" --run ")[1]).toBe("/dev/vd0 /dev/vd1");
     // With no members present, mdadm is not run at all.
     const none = machine({ members: 0 })("assemble");
-    expect([none.mdadm, none.stdout]).toEqual([[], "failed to start array data: found 0 of 2 members\n"]);
+    expect([none.mdadm, none.stdout]).toEqual([
+      ["udevadm settle"],
+      "failed to start array data: found 0 of 2 members\n",
+    ]);
   });
 
   test("fails and reports the member count if the array cannot start", () => {
