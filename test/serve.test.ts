@@ -87,10 +87,11 @@ describe("its lifecycle", () => {
     await stop(second);
   });
 
-  test("a second daemon on the same port reports that the port is in use", async () => {
+  test("a second daemon on the same port reports that the port is in use, and shows no claim code", async () => {
     const first = await start();
+    const stateDir = newStateDir();
     const child = Bun.spawn(
-      [corium, "serve", "--state-dir", newStateDir(), "--address", "127.0.0.1", "--port", String(first.port)],
+      [corium, "serve", "--state-dir", stateDir, "--address", "127.0.0.1", "--port", String(first.port)],
       {
         env: { PATH: process.env["PATH"] ?? "", TMPDIR: folder },
         stderr: "pipe",
@@ -99,6 +100,7 @@ describe("its lifecycle", () => {
     );
     expect(await child.exited).toBe(1);
     expect(await child.stderr.text()).toContain(`port ${first.port} is in use`);
+    expect([first.stateDir, stateDir].map((each) => existsSync(nodePaths(each).enrollment))).toEqual([true, false]);
     await stop(first);
   });
 });

@@ -33,7 +33,7 @@ import { storedJoinTokenMatchesSource, JOIN_TOKEN_FROM_FIELD, recordJoinTokenSou
 import {
   describeHoldAfterReset,
   isAwaitingDocumentAfterReset,
-  bootstrapNetworkDependencies,
+  preparationNetworkDependencies,
   findAndValidateDocument,
   waitUntilProvisioningAllowed,
   planFindingsToError,
@@ -109,7 +109,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
   const seeded = hasStartedK0sInstall(services) ? undefined : await applySeedSettings(services);
   if (seeded?.ok === false) return bootstrapFailure(seeded.error);
   const linkCheck = (await isAwaitingDocumentAfterReset(services))
-    ? await verifyKeptNetworkOrRevert(bootstrapNetworkDependencies(services))
+    ? await verifyKeptNetworkOrRevert(preparationNetworkDependencies(services))
     : undefined;
   if (linkCheck?.ok === false) reporter.warn(linkCheck.error.message);
   // Check the hold again, because verifying the network takes minutes if a link is down and a document may have arrived
@@ -118,7 +118,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
     reporter.emit({ state: "idle", message: describeHoldAfterReset(services.state) });
     return { ok: true };
   }
-  const dropped = await removeUnverifiedNetworkFiles(bootstrapNetworkDependencies(services));
+  const dropped = await removeUnverifiedNetworkFiles(preparationNetworkDependencies(services));
   if (!dropped.ok) return bootstrapFailure(dropped.error);
   const first = await findAndValidateDocument(services);
   if (!first.ok) return bootstrapFailure(first.error);

@@ -227,6 +227,12 @@ export const bootstrapNetworkDependencies = ({
   },
 });
 
+/** For network changes before the search for a document. The API holds a claim back during them instead of refusing it. */
+export const preparationNetworkDependencies = (services: BootstrapServices): FirstBootNetworkDependencies => ({
+  ...bootstrapNetworkDependencies(services),
+  report: (message) => services.reporter.emit({ state: "running", isPreparing: true, message }),
+});
+
 /**
  * Returns a message that says what the node must wait for before it applies this document, or undefined if it can
  * proceed.

@@ -23,7 +23,7 @@ export function createBootstrapReporter(
   const warnings: string[] = [];
   const titlesByStepId = new Map<string, string>();
   let last = "";
-  let status: BootstrapStatus = { state: "running", kind };
+  let status: BootstrapStatus = { state: "running", kind, isPreparing: true };
   let pending: Promise<unknown> = Promise.resolve();
   const publish = (): void => {
     const text = serializeBootstrapStatus(status);

@@ -1,6 +1,7 @@
 /** Tests how first boot uses the host name and the addresses of a NoCloud seed. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import type { NoCloudSeed } from "../../config/source.ts";
+import type { UnitStatus } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { findConfigPartForPath } from "../../render/parts.ts";
 import { FAKE_INTERFACE_MACS, fakeNetwork } from "../../test/support/fake-network.ts";
@@ -12,6 +13,7 @@ import {
   readFakeBootstrapStatus,
 } from "../../test/support/first-boot.ts";
 import { proxmoxSeedFiles, terraformUserData } from "../../test/support/seeds.ts";
+import { createBootstrapControl } from "../node/bootstrap-control.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { runBootstrap } from "./bootstrap.ts";
 
@@ -65,6 +67,30 @@ test("a seed without a document gives the name and address with which the node l
   expect(state.baseline.get()?.hostname).toBe("vm101");
   // An apply or an upgrade changes only the files of parts.
   expect(host.paths("/etc/systemd/network").map(findConfigPartForPath)).toStrictEqual([undefined]);
+});
+
+test("a claim that arrives while the seed's addresses are applied waits, and finds the node idle", async () => {
+  const { run, host } = createSite();
+  const booted = Promise.withResolvers<void>();
+  const control = createBootstrapControl(
+    {
+      ...host,
+      clock: { ...host.clock, sleep: () => booted.promise },
+      systemd: { ...host.systemd, status: async () => ok({ activeState: "activating" } as UnitStatus) },
+    },
+    firstBootPaths,
+  );
+  let claim: Promise<string> | undefined;
+  const findDocument = async () => {
+    await Bun.sleep(0);
+    expect(await control.read()).toMatchObject({ state: "running", message: "applying network-config from /dev/sr0" });
+    claim = control.settled();
+    await Bun.sleep(0);
+    return { kind: "none", notes: [] } as const;
+  };
+  await run([proxmox], { findDocument });
+  booted.resolve();
+  expect(await claim).toBe("idle");
 });
 
 test("a live system uses the seed too", async () => {

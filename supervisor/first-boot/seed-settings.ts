@@ -15,7 +15,7 @@ import { renderSeedLinkFiles } from "../../provision/seed/render.ts";
 import { setSeedHostname } from "../../provision/first-boot/seed-hostname.ts";
 import { replaceSeedLinkFiles } from "../../provision/seed/set-network.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
-import { bootstrapNetworkDependencies } from "./load-document.ts";
+import { preparationNetworkDependencies } from "./load-document.ts";
 
 const MAX_LISTED_WARNINGS = 20;
 
@@ -58,7 +58,7 @@ async function applyNetworkConfig(
   // After a reset, the operator who has claimed the node expects it at the same address.
   const isClaimedAfterReset = state.meta.get("held") !== undefined && state.claim.get() !== undefined;
   if (networkConfig === undefined || isClaimedAfterReset) return ok(undefined);
-  const ports = bootstrapNetworkDependencies(services);
+  const ports = preparationNetworkDependencies(services);
   const ignore = (reason: string): Result<void, AppError> => {
     ports.warn(`network-config on ${device} is ignored: ${reason}; you can set addresses with links in the document`);
     return ok(undefined);

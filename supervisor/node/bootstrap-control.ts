@@ -16,12 +16,12 @@ const MAX_POLL_MS = 2_000;
 /** How long a slow machine may take from starting the unit to the first sign of the process. */
 const START_TIMEOUT_MS = 10_000;
 const START_POLL_MS = 100;
-/** How long bootstrap may take to write its first status on a slow machine that has just shown its claim code. */
-const FIRST_STATUS_TIMEOUT_MS = 60_000;
+/** How long bootstrap may take to look for its document. Before that, it waits up to 90 s for a seed's addresses. */
+const PREPARATION_TIMEOUT_MS = 110_000;
 
 export interface BootstrapControl {
   state(): Promise<BootstrapStatus["state"]>;
-  /** Works like `state`, but first waits for a newly started bootstrap to write its first status. */
+  /** Works like `state`, but first waits for a newly started bootstrap to look for its document. */
   settled(): Promise<BootstrapStatus["state"]>;
   read(): Promise<BootstrapStatus | undefined>;
   startUnlessRunning(): Promise<Result<void, AppError>>;
@@ -87,10 +87,13 @@ export function createBootstrapControl(host: Host, paths: NodePaths): BootstrapC
     read,
     state,
     async settled() {
-      const isSettled = async () => (await read()) !== undefined || !(await isActivating());
+      const isSettled = async (): Promise<boolean> => {
+        const status = await read();
+        return (status !== undefined && status.isPreparing !== true) || !(await isActivating());
+      };
       await pollUntil(
         host.clock,
-        { timeoutMs: FIRST_STATUS_TIMEOUT_MS, intervalMs: POLL_MS, maxIntervalMs: MAX_POLL_MS },
+        { timeoutMs: PREPARATION_TIMEOUT_MS, intervalMs: POLL_MS, maxIntervalMs: MAX_POLL_MS },
         isSettled,
       );
       return state();

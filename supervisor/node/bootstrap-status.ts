@@ -12,6 +12,8 @@ const schema = z.object({
   state: z.enum(["idle", "waiting", "running", "failed", "done"]),
   /** The kind is `install` on a live system and `bootstrap` when booted from disk. */
   kind: z.enum(["install", "bootstrap"]),
+  /** True while a running bootstrap has yet to look for a document, so it may well turn out to be idle. */
+  isPreparing: z.boolean().optional(),
   step: z.object({ id: z.string(), title: z.string() }).optional(),
   /** The titles of the steps that this run has started, so that a console can also show those between two polls. */
   startedSteps: z.array(z.string()).optional(),

@@ -32,6 +32,8 @@ export interface ClaimCodeVerifier {
   /** In insecure mode no code is required, and the consoles show a prominent warning. */
   setInsecure(isInsecure: boolean): Promise<Result<void, AppError>>;
   isInsecure(): boolean;
+  /** Shows a deferred code on the consoles. */
+  publish(): Promise<Result<void, AppError>>;
   /** Removes the code from the consoles once the node is claimed. */
   close(): Promise<Result<void, AppError>>;
 }
@@ -46,10 +48,12 @@ const schema = z.object({
 });
 type EnrollmentFile = z.infer<typeof schema>;
 
+/** With `isDeferred`, a new code does not appear on the consoles until `publish` is called. */
 export async function loadOrCreateClaimCode(
   host: Host,
   path: string,
   fingerprint: string,
+  { isDeferred = false } = {},
 ): Promise<Result<ClaimCodeVerifier, AppError>> {
   const old = await host.files.readText(path, { maxBytes: 4096 });
   const previous = old.ok ? parseEnrollmentFile(old.value) : undefined;
@@ -73,7 +77,7 @@ export async function loadOrCreateClaimCode(
     );
     return writing;
   };
-  const first = await save();
+  const first = isDeferred ? ok(undefined) : await save();
   if (!first.ok) return first;
 
   return ok({
@@ -94,6 +98,7 @@ export async function loadOrCreateClaimCode(
       return save();
     },
     isInsecure: () => isInsecure,
+    publish: save,
     async close() {
       isClosed = true;
       await writing;

@@ -217,6 +217,13 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     return 1;
   }
   const { remote, local } = listeners.value;
+  // The code appears only now, because a script may use it at once.
+  const published = await enrollment?.publish();
+  if (published?.ok === false) {
+    emit(formatError(published.error));
+    await Promise.all([remote.close(), local.close()]);
+    return 1;
+  }
   notify("READY=1");
   // Loading the library now spares the first caller the wait.
   setTimeout(loadX509, 0);
@@ -278,6 +285,6 @@ async function openEnrollmentIfClaimable(
     await host.files.remove(paths.enrollment);
     return undefined;
   }
-  const enrollment = await loadOrCreateClaimCode(host, paths.enrollment, serverFingerprint);
+  const enrollment = await loadOrCreateClaimCode(host, paths.enrollment, serverFingerprint, { isDeferred: true });
   return enrollment.ok ? enrollment.value : enrollment.error;
 }
