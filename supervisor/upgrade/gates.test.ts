@@ -8,6 +8,7 @@ import type { Document } from "../../config/document.ts";
 import { queryNodeReadiness } from "../../k0s/membership/query.ts";
 import k0sStatus from "../../k0s/testdata/status-controller.json";
 import { ok } from "../../lib/core/result.ts";
+import { BMC_LINK_GROUP } from "../../provision/machine/facts.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
@@ -124,6 +125,33 @@ test("does not miss a BMC's interface, which an older release recorded as a link
   expect(findPreStartRegressions({ ...now, links: ["eno1", "idrac"] }, now)).toEqual([
     "interface eno1 is down or has no address",
   ]);
+});
+
+describe("a route and a DNS server that are gone after the upgrade", () => {
+  async function compareWithLease(lease: string, { isOlderRecord = true } = {}): Promise<readonly string[]> {
+    const ports = await portsAt(goodBoot);
+    const links = JSON.stringify([{ ifname: "usb0", flags: ["UP"], group: String(BMC_LINK_GROUP) }]);
+    ports.host.programs.set("ip", ({ argv }) => (argv.includes("addr") ? links : "[]"));
+    ports.host.put("/sys/class/net/usb0/ifindex", "3\n");
+    ports.host.put("/run/systemd/netif/leases/3", `ADDRESS=16.1.15.2\nNETMASK=255.255.255.252\n${lease}`);
+    const now = unwrap(await readPreStartHealth(ports, document));
+    const { uplinks: _, ...older } = now;
+    const recorded = { ...(isOlderRecord ? older : now), hasDefaultRoute: true, hasNameServer: true };
+    return findPreStartRegressions(recorded, now);
+  }
+  const offers = "ROUTER=16.1.15.1\nDNS=16.1.15.1\n";
+  const both = ["there is no default route", "there is no DNS server"];
+
+  test("leave only the DNS server to be set, if an older release took both from the BMC", async () => {
+    expect(await compareWithLease(offers)).toEqual([
+      "there is no DNS server, because the BMC's is no longer used (set dns.servers first)",
+    ]);
+  });
+
+  test("are both missed if the BMC offers neither, or the previous release ignored its offer", async () => {
+    expect(await compareWithLease("")).toEqual(both);
+    expect(await compareWithLease(offers, { isOlderRecord: false })).toEqual(both);
+  });
 });
 
 test("gate B adds the time for which a suspect clock holds k0s back", async () => {

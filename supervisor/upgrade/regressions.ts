@@ -18,6 +18,8 @@ export interface HostHealthBeforeK0s {
   readonly uplinks?: readonly string[];
   /** The interfaces to the machine's own BMC. Older releases list them in `links`. */
   readonly bmcLinks?: readonly string[];
+  /** What the DHCP leases on those interfaces offer. Older releases use it. */
+  readonly bmcOffers?: { readonly hasRouter: boolean; readonly hasNameServer: boolean };
   /** The node's current addresses that k0s was configured with. */
   readonly addresses: readonly string[];
   readonly hasDefaultRoute: boolean;
@@ -62,14 +64,22 @@ export interface PreUpgradeHealth {
 const findMissing = (before: readonly string[], now: readonly string[]): readonly string[] =>
   before.filter((each) => !now.includes(each));
 
-const findNetworkRegressions = (before: HostHealthBeforeK0s, now: HostHealthBeforeK0s): readonly string[] => [
-  ...findMissing(before.links, [...now.links, ...(now.bmcLinks ?? [])]).map(
-    (link) => `interface ${link} is down or has no address`,
-  ),
-  ...findMissing(before.addresses, now.addresses).map((address) => `the address ${address} is missing`),
-  ...(before.hasDefaultRoute && !now.hasDefaultRoute ? ["there is no default route"] : []),
-  ...(before.hasNameServer && !now.hasNameServer ? ["there is no DNS server"] : []),
-];
+function findNetworkRegressions(before: HostHealthBeforeK0s, now: HostHealthBeforeK0s): readonly string[] {
+  // Only the record of an older release lacks `uplinks`.
+  const fromBmc = before.uplinks === undefined ? now.bmcOffers : undefined;
+  // A route to the BMC led nowhere. Its DNS server is missed all the same, because CoreDNS crashes without any.
+  const hasLostRoute = before.hasDefaultRoute && !now.hasDefaultRoute && fromBmc?.hasRouter !== true;
+  const dnsHint =
+    fromBmc?.hasNameServer === true ? ", because the BMC's is no longer used (set dns.servers first)" : "";
+  return [
+    ...findMissing(before.links, [...now.links, ...(now.bmcLinks ?? [])]).map(
+      (link) => `interface ${link} is down or has no address`,
+    ),
+    ...findMissing(before.addresses, now.addresses).map((address) => `the address ${address} is missing`),
+    ...(hasLostRoute ? ["there is no default route"] : []),
+    ...(before.hasNameServer && !now.hasNameServer ? [`there is no DNS server${dnsHint}`] : []),
+  ];
+}
 
 /** Returns the regressions that an outage at the site would explain. No outage removes an interface or stops a tunnel. */
 export const findOutageRegressions = (before: HostHealthBeforeK0s, now: HostHealthBeforeK0s): readonly string[] =>
