@@ -78,6 +78,7 @@ export interface NodeAnswer {
   /** The datastore's size and alarms, at most a minute old. Present only on a controller that can read them. */
   readonly datastore?: DatastoreAnswer;
   readonly health: {
+    /** Sums up `checks`. Most checks start only once the node is in service, so read it together with `phase`. */
     readonly verdict: "healthy" | "degraded" | "unhealthy";
     readonly uptimeSeconds: number;
     readonly checks: readonly { readonly name: string; readonly ok: boolean; readonly message?: string }[];

@@ -1,4 +1,5 @@
 /** Builds the fields that every command with a cluster file has in its JSON or YAML output. */
+import { describeHealth } from "../../api/messages/health.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ChangeRecord } from "./record.ts";
@@ -40,7 +41,7 @@ export function buildRunReport({ status, error, changes, machines }: RunSummary)
 export function describeHealthAndDrift(status: NodeAnswer | undefined) {
   return {
     health: {
-      verdict: status?.health.verdict ?? "unknown",
+      verdict: status === undefined ? "unknown" : describeHealth(status),
       failedChecks: status?.health.checks.filter(({ ok }) => !ok) ?? [],
     },
     drift: { state: status?.config.state ?? "unknown", reasons: status?.config.reasons ?? [] },
