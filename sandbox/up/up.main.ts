@@ -32,11 +32,11 @@ import { DISABLE_ASLR_ARGUMENT } from "../qemu/options.ts";
 import { EmulatorFaultError, retryOnEmulatorFault, type QemuProcess } from "../qemu/qemu.ts";
 import { startNtpServer, NTP_SERVER_KERNEL_ARGUMENT } from "../qemu/ntp-server.ts";
 import { formatDevUpSummary } from "./summary.ts";
-import { chooseVmK0s } from "./choose-k0s.ts";
+import { chooseProbeImageK0s, chooseVmK0s } from "./choose-k0s.ts";
 import { type ConsoleWait, followConsole, IN_SERVICE_PATTERN } from "./follow-console.ts";
 import { STALL_MINUTES } from "./monitor.ts";
 import { handleInterrupts } from "./interrupt.ts";
-import { type ChosenK0s, SIMULATOR } from "./k0s.ts";
+import type { ChosenK0s, DevK0sBinaryOptions } from "./k0s.ts";
 import { DEV_UP_KUBECONFIG, runKubectlGetNodes } from "./kubernetes.ts";
 import {
   type DevImage,
@@ -112,11 +112,14 @@ async function buildIso(architecture: Architecture, k0s: ChosenK0s): Promise<str
 }
 
 /** The probe boots a kernel, so a host that has none of its own first builds an image. */
-async function probeAccelerator(architecture: Architecture): Promise<AcceleratorChoice> {
+async function probeAccelerator(
+  architecture: Architecture,
+  k0sOptions: DevK0sBinaryOptions,
+): Promise<AcceleratorChoice> {
   const hostKernel = findHostKernel("/boot");
   if (hostKernel === undefined && architecture === HOST_ARCHITECTURE && existsSync("/dev/kvm")) {
-    printDevUpProgress("/boot has no kernel to test KVM with; building one first");
-    await waitForPrograms("the image build", buildIso(architecture, SIMULATOR));
+    const k0s = await chooseProbeImageK0s(k0sOptions, printDevUpProgress);
+    await waitForPrograms("the image build", buildIso(architecture, k0s));
   }
   return chooseAcceleratorFor(architecture, hostKernel ?? join(DEV_UP_DIRECTORY, "pxe/vmlinuz"));
 }
@@ -124,10 +127,10 @@ async function probeAccelerator(architecture: Architecture): Promise<Accelerator
 async function up(architecture: Architecture, k0sOption: string | undefined): Promise<void> {
   destroyDevVm();
   printDevUpProgress(STALL_NOTICE);
-  const accelerator = await probeAccelerator(architecture);
+  const requested = { architecture, given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) };
+  const accelerator = await probeAccelerator(architecture, requested);
   printDevUpProgress(formatAcceleratorChoice(accelerator));
-  const memoryMiB = Math.floor(freemem() / 1024 / 1024);
-  const k0sOptions = { architecture, given: k0sOption, memoryMiB, isEmulated: accelerator.accel !== "kvm" };
+  const k0sOptions = { ...requested, isEmulated: accelerator.accel !== "kvm" };
   const k0s = await waitForPrograms("the download of k0s", chooseVmK0s(k0sOptions, printDevUpProgress));
   const iso = await waitForPrograms("the image build", buildIso(architecture, k0s));
   printDevUpProgress("booting the ISO in a VM with one empty system disk and two empty data disks");
