@@ -1,7 +1,4 @@
-/**
- * Formats the node's status as Prometheus metrics (text format 0.0.4). Unknown values are omitted. The file is long
- * because it is one list of metrics.
- */
+/** Lists the Prometheus metrics of the node's status. Unknown values are omitted. */
 import type { AutomaticAnswer } from "../../api/auto-upgrade.ts";
 import type { BackupStanding } from "../../api/backup.ts";
 import type { DatastoreAnswer } from "../../api/datastore.ts";
@@ -9,37 +6,11 @@ import type { CareAnswer } from "../../api/disk-health.ts";
 import type { EtcdAnswer } from "../../api/etcd.ts";
 import type { UsageAnswer } from "../../api/usage.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
+import { bit, familiesOver, family, type Sample, unixTime } from "../../lib/core/prometheus.ts";
 import { listSpaceGauges } from "../space/metrics.ts";
 import { listVolumeBackupGauges } from "../volume-backup/metrics.ts";
 
 export const METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
-
-type Labels = Readonly<Record<string, string>>;
-type Sample = readonly [labels: Labels, value: number];
-
-/** Formats one metric family. A family without samples is omitted. */
-function family(
-  name: string,
-  help: string,
-  samples: readonly Sample[],
-  type: "gauge" | "counter" = "gauge",
-): readonly string[] {
-  if (samples.length === 0) return [];
-  return [
-    `# HELP ${name} ${help}`,
-    `# TYPE ${name} ${type}`,
-    ...samples.map(([labels, value]) => `${name}${formatLabels(labels)} ${value}`),
-  ];
-}
-
-function formatLabels(labels: Labels): string {
-  const pairs = Object.entries(labels).map(([name, value]) => `${name}="${escape(value)}"`);
-  return pairs.length === 0 ? "" : `{${pairs.join(",")}}`;
-}
-
-const escape = (text: string): string => text.replaceAll("\\", "\\\\").replaceAll('"', '\\"').replaceAll("\n", "\\n");
-
-const bit = (value: boolean): number => (value ? 1 : 0);
 
 export function formatPrometheusMetrics(node: NodeAnswer): string {
   const { arrays, mounts, volumes = [] } = node.storage;
@@ -202,23 +173,6 @@ export function formatPrometheusMetrics(node: NodeAnswer): string {
   ];
   return `${lines.join("\n")}\n`;
 }
-
-/** Makes families with one sample for each item whose value is known. */
-const familiesOver =
-  <T>(items: readonly T[], labels: (item: T) => Labels) =>
-  (name: string, help: string, valueOf: (item: T) => number | undefined): readonly string[] =>
-    family(
-      name,
-      help,
-      items.flatMap((item): Sample[] => {
-        const value = valueOf(item);
-        return value === undefined ? [] : [[labels(item), value]];
-      }),
-      name.endsWith("_total") ? "counter" : "gauge",
-    );
-
-const unixTime = (time: string | undefined): number | undefined =>
-  time === undefined ? undefined : Date.parse(time) / 1000;
 
 function usageFamilies({ processor, memory, disks = [], temperatures = [] }: UsageAnswer): readonly string[] {
   const one = familiesOver([{}], () => ({}));

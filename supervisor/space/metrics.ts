@@ -2,9 +2,7 @@
 import type { FilesystemSpace } from "../../api/space.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { PRESSURE_CONDITIONS } from "../../k0s/membership/parse.ts";
-
-type Sample = readonly [labels: Readonly<Record<string, string>>, value: number];
-type Gauge = readonly [name: string, help: string, samples: readonly Sample[]];
+import type { Gauge, Sample } from "../../lib/core/prometheus.ts";
 
 export function listSpaceGauges({ storage, kubernetes }: Pick<NodeAnswer, "storage" | "kubernetes">): readonly Gauge[] {
   const byMount = (pick: (space: FilesystemSpace) => number | undefined): readonly Sample[] =>

@@ -1,8 +1,6 @@
 /** Lists the gauges about the backups of volumes. */
 import type { BackedUpVolume, VolumeBackupStatus } from "../../api/volume-backup.ts";
-
-type Sample = readonly [labels: Readonly<Record<string, string>>, value: number];
-type Gauge = readonly [name: string, help: string, samples: readonly Sample[]];
+import type { Gauge, Sample } from "../../lib/core/prometheus.ts";
 
 export function listVolumeBackupGauges(status: VolumeBackupStatus | undefined): readonly Gauge[] {
   if (status === undefined) return [];
