@@ -10,7 +10,7 @@ import { findFreePort, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 import { createQcow2Image, runHostTool } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { markClockSynchronized } from "./harness/inside.ts";
-import { PROMPT_READ_PAUSE_MS } from "./harness/typist.ts";
+import { createConsoleTypist } from "./harness/typist.ts";
 
 const TIMEOUT_MS = 900_000;
 const YEAR = new Date().getUTCFullYear();
@@ -72,14 +72,10 @@ test(
       expect((await operator.cctl(["time", "set", "n1", "--yes"])).stderr).toContain(
         "pressing s on the node's console",
       );
-      console.send("s\n");
-      await console.expect(/type the correct time[^]*go back/, TIMEOUT_MS);
-      await Bun.sleep(PROMPT_READ_PAUSE_MS);
-      console.send(`${new Date().toISOString().slice(0, 19)}\n`);
-      await console.expect(/this will set the clock[^]*go back/, TIMEOUT_MS);
-      await Bun.sleep(PROMPT_READ_PAUSE_MS);
-      console.send("n1\n");
-      await console.expect(/the clock is now/, TIMEOUT_MS);
+      const type = createConsoleTypist({ console }, TIMEOUT_MS);
+      await type("s", /type the correct time[^]*go back/);
+      await type(new Date().toISOString().slice(0, 19), /this will set the clock[^]*go back/);
+      await type("n1", /the clock is now/);
       await shell.must("until grep -q verified /run/corium/clock-suspect; do sleep 1; done", TIMEOUT_MS);
       expect(await shell.must("cat /sys/class/rtc/rtc0/date")).toStartWith(`${YEAR}-`);
       expect(await shell.must("date -r /var/lib/systemd/timesync/clock +%Y")).toBe(`${YEAR}`);
