@@ -100,7 +100,7 @@ describe("its lifecycle", () => {
     );
     expect(await child.exited).toBe(1);
     expect(await child.stderr.text()).toContain(`port ${first.port} is in use`);
-    expect([first.stateDir, stateDir].map((each) => existsSync(nodePaths(each).enrollment))).toEqual([true, false]);
+    expect([first.stateDir, stateDir].map((each) => existsSync(`${each}/run/enrolment.json`))).toEqual([true, false]);
     await stop(first);
   });
 });
