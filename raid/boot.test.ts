@@ -54,6 +54,7 @@ function machine(options: {
   const config = renderArrayConfig({ name: "data", uuid, memberCount: 2 });
   put(config.path, config.content);
   put("etc/mdadm/mdadm.conf", "AUTO -all\n");
+  mkdirSync(join(root, "run"));
   put("members", String(options.members));
   if (options.running === true) put("sys/block/md127/md/array_state", "active\n");
   const state = join(root, "sys/block/md127/md");
