@@ -41,12 +41,36 @@ export const getLinkId = ({ match, name }: NetworkLinkSpec): string => match ?? 
 export const listLinkMembers = ({ bond, bridge }: NetworkLinkSpec): readonly string[] =>
   (bond ?? bridge)?.members ?? [];
 
+/** Replaces or adds a line of a networkd file. One without a value, or for a section that the file lacks, has no effect. */
+export type NetworkdSetting = readonly [section: string, key: string, value: string | number | boolean | undefined];
+
+/** A link with the settings that only a seed or the console can give it. */
+export interface NetworkdLink extends Omit<NetworkLinkSpec, "routes"> {
+  readonly routes: (NetworkLinkSpec["routes"][number] & { readonly isOnLink?: boolean | undefined })[];
+  /** Completes the comment "Written by corium" at the top of the link's files. */
+  readonly origin?: string;
+  /** These belong to the link, so the document's dns.servers replace them as they do those from DHCP. */
+  readonly dnsServers?: readonly string[];
+  readonly searchDomains?: readonly string[];
+  /** A seed's files list DNS before the addresses. A change of order would make networkd reconfigure their links. */
+  readonly listsDnsFirst?: boolean;
+  readonly settings?: readonly NetworkdSetting[];
+}
+
 type Section = readonly [name: string, ...lines: string[]];
 
-function configFile(path: string, sections: readonly Section[]): RenderedFile {
+function configFile(path: string, sections: readonly Section[], origin = "from the node's document"): RenderedFile {
   const blocks = sections.map(([name, ...lines]) => [`[${name}]`, ...lines].join("\n"));
-  const content = `${["# Written by corium from the node's document.", ...blocks].join("\n\n")}\n`;
-  return { path, mode: 0o644, content };
+  return { path, mode: 0o644, content: `${[`# Written by corium ${origin}.`, ...blocks].join("\n\n")}\n` };
+}
+
+function withSettings([name, ...lines]: Section, settings: readonly NetworkdSetting[] = []): Section {
+  for (const [section, key, value] of settings) {
+    if (value === undefined || section !== name) continue;
+    const index = lines.findIndex((line) => line.startsWith(`${key}=`));
+    lines[index < 0 ? lines.length : index] = `${key}=${value === true ? "yes" : value === false ? "no" : value}`;
+  }
+  return [name, ...lines];
 }
 
 const pathOf = (id: string, suffix: string): string => `${NETWORKD_DIRECTORY}/${NETWORKD_FILE_PREFIX}${id}.${suffix}`;
@@ -63,7 +87,11 @@ const matchNicSection = (id: string): Section => [
  * `Description` therefore repeats the settings from other files that require this link to be reconfigured: a member
  * must rejoin a recreated bond or bridge, and a VLAN is created by its parent link.
  */
-export function renderNetworkdFiles({ links = [] }: Pick<Document, "links">): readonly RenderedFile[] {
+export function renderNetworkdFiles({
+  links = [],
+}: {
+  readonly links?: readonly NetworkdLink[];
+}): readonly RenderedFile[] {
   return links.flatMap((link) => [...renderDevice(link), ...renderBridge(link, links), renderNetwork(link, links)]);
 }
 
@@ -97,12 +125,12 @@ function renderBridge(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): r
   ];
 }
 
-function renderDevice(link: NetworkLinkSpec): readonly RenderedFile[] {
+function renderDevice(link: NetworkdLink): readonly RenderedFile[] {
   const { bond, vlan } = link;
   const name = getLinkId(link);
   if (vlan !== undefined) {
     const device: Section = ["NetDev", `Name=${name}`, "Kind=vlan", `Description=on ${vlan.link}`];
-    return [configFile(pathOf(name, "netdev"), [device, ["VLAN", `Id=${vlan.id}`]])];
+    return [configFile(pathOf(name, "netdev"), [device, ["VLAN", `Id=${vlan.id}`]], link.origin)];
   }
   if (bond === undefined) return [];
   const options = [
@@ -129,7 +157,7 @@ function renderDevice(link: NetworkLinkSpec): readonly RenderedFile[] {
   ];
 }
 
-function renderNetwork(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): RenderedFile {
+function renderNetwork(link: NetworkdLink, all: readonly NetworkLinkSpec[]): RenderedFile {
   const { addresses, dhcp4, dhcp6 } = link;
   const id = getLinkId(link);
   const mtu = link.mtu ?? all.find((other) => getLinkId(other) === link.vlan?.link)?.mtu;
@@ -139,12 +167,17 @@ function renderNetwork(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): 
   const description = [...(tags === "" ? [] : [`carries ${tags}`]), ...(bridge ? [describeBridgePort(bridge)] : [])];
   const dhcpMetric = link.dhcpMetric === undefined ? [] : [`RouteMetric=${link.dhcpMetric}`];
   const isRequired = !link.optional && (dhcp4 || dhcp6 || addresses.length > 0);
-  const defaults = link.gateway.map((via) => ({
+  const addressLines = addresses.map((address) => `Address=${address}`);
+  const dnsLines = [
+    ...(link.dnsServers ?? []).map((server) => `DNS=${server}`),
+    ...(link.searchDomains ?? []).map((domain) => `Domains=${domain}`),
+  ];
+  const defaults: NetworkdLink["routes"] = link.gateway.map((via) => ({
     to: via.includes(":") ? "::/0" : "0.0.0.0/0",
     via,
     metric: DEFAULT_ROUTE_METRIC,
   }));
-  return configFile(pathOf(id, "network"), [
+  const sections: readonly Section[] = [
     link.match === undefined ? ["Match", `Name=${id}`] : matchNicSection(id),
     [
       "Link",
@@ -156,7 +189,7 @@ function renderNetwork(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): 
       "Network",
       ...(description.length === 0 ? [] : [`Description=${description.join(", ")}`]),
       ...vlans.map((vlan) => `VLAN=${getLinkId(vlan)}`),
-      ...addresses.map((address) => `Address=${address}`),
+      ...(link.listsDnsFirst === true ? [...dnsLines, ...addressLines] : [...addressLines, ...dnsLines]),
       `DHCP=${dhcp4 ? (dhcp6 ? "yes" : "ipv4") : dhcp6 ? "ipv6" : "no"}`,
       `IPv6AcceptRA=${dhcp6 ? "yes" : "no"}`,
       `LinkLocalAddressing=${dhcp6 || addresses.some((address) => address.includes(":")) ? "ipv6" : "no"}`,
@@ -173,14 +206,16 @@ function renderNetwork(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): 
           ["IPv6AcceptRA", "UseDomains=yes", ...dhcpMetric],
         ] as const)
       : []),
-    ...[...defaults, ...link.routes].map(({ to, via, metric }): Section => [
+    ...[...defaults, ...link.routes].map(({ to, via, metric, isOnLink = false }): Section => [
       "Route",
       `Destination=${to}`,
       ...(via === undefined ? [] : [`Gateway=${via}`]),
       `Metric=${metric}`,
-      ...(via !== undefined && needsOnLinkFlag(link, via) ? ["GatewayOnLink=yes"] : []),
+      ...(isOnLink || (via !== undefined && needsOnLinkFlag(link, via)) ? ["GatewayOnLink=yes"] : []),
     ]),
-  ]);
+  ];
+  const configured = sections.map((section) => withSettings(section, link.settings));
+  return configFile(pathOf(id, "network"), configured, link.origin);
 }
 
 /**

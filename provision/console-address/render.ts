@@ -3,7 +3,6 @@
  * to the document, so no apply, upgrade or drift check touches them.
  */
 import type { StaticAddressBody } from "../../api/network.ts";
-import type { NetworkLinkSpec } from "../../config/document.ts";
 import { getIpFamily } from "../../config/ip.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import {
@@ -11,11 +10,13 @@ import {
   CONSOLE_LINK_FILE_PREFIX,
   CONSOLE_VLAN_PREFIX,
   NETWORKD_DIRECTORY,
+  type NetworkdLink,
   renderNetworkdFiles,
 } from "../../render/network.ts";
 
 /** The route ranks after the document's (100), and before a seed's (512) and those from DHCP (1024). */
 const ROUTE_METRIC = 256;
+const ORIGIN = "for the address that was set at the console";
 const PATH_PREFIX = `${NETWORKD_DIRECTORY}/${CONSOLE_LINK_FILE_PREFIX}`;
 
 /**
@@ -27,10 +28,10 @@ export function renderConsoleLinkFiles(
   match: string,
 ): readonly RenderedFile[] {
   const to = getIpFamily(address) === 4 ? "0.0.0.0/0" : "::/0";
-  const bare = { addresses: [], dhcp4: false, dhcp6: false, gateway: [], routes: [], optional: false };
+  const bare = { addresses: [], dhcp4: false, dhcp6: false, gateway: [], routes: [], optional: false, origin: ORIGIN };
   const routes = gateway === undefined ? [] : [{ to, via: gateway, metric: ROUTE_METRIC }];
-  const addressed = { ...bare, addresses: [address], routes };
-  const links: NetworkLinkSpec[] =
+  const addressed = { ...bare, addresses: [address], routes, dnsServers };
+  const links: NetworkdLink[] =
     vlan === undefined
       ? [{ ...addressed, match }]
       : [
@@ -40,8 +41,5 @@ export function renderConsoleLinkFiles(
   return renderNetworkdFiles({ links }).map((file, at, all) => ({
     ...file,
     path: at === all.length - 1 ? CONSOLE_INTERFACE_FILE : `${PATH_PREFIX}vlan${vlan}.${file.path.split(".").at(-1)}`,
-    content: file.content
-      .replace(/^#.*/, "# Written by corium for the address that was set at the console.")
-      .replace(/^Address=.*/m, (line) => [line, ...dnsServers.map((server) => `DNS=${server}`)].join("\n")),
   }));
 }

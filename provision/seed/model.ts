@@ -1,4 +1,5 @@
 /** What a seed's network-config says about an interface, in either version of the format. */
+import type { NetworkdSetting } from "../../render/network.ts";
 
 export interface SeedRoute {
   readonly to: string;
@@ -6,9 +7,6 @@ export interface SeedRoute {
   readonly metric?: number | undefined;
   readonly isOnLink?: boolean | undefined;
 }
-
-/** A line of a networkd file. One without a value is left as it is. */
-export type NetworkdSetting = readonly [section: string, key: string, value: string | number | boolean | undefined];
 
 export interface SeedInterface {
   /** A MAC address, or a name that may have wildcards. */

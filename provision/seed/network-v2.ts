@@ -2,8 +2,9 @@
 import { z } from "zod";
 import { getIpFamily, parseIp } from "../../config/ip.ts";
 import { getValueAtPath } from "../../config/path.ts";
+import type { NetworkdSetting } from "../../render/network.ts";
 import type { SeedField } from "./field-reader.ts";
-import { getsAddress, type NetworkdSetting, type SeedInterface, type SeedInterfaces, type SeedRoute } from "./model.ts";
+import { getsAddress, type SeedInterface, type SeedInterfaces, type SeedRoute } from "./model.ts";
 import { buildSeedRoute, ONLY_PHYSICAL_INTERFACES, readSeedGateway, seedValueSchemas } from "./network-values.ts";
 
 const { cidr, domain, flag, hostname, ip, mac, metric, mtu, name } = seedValueSchemas;

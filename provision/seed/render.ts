@@ -11,11 +11,12 @@ import {
   CONSOLE_LINK_FILE_PREFIX,
   NETWORKD_DIRECTORY,
   NETWORKD_FILE_PREFIX,
+  type NetworkdLink,
   renderNetworkdFiles,
 } from "../../render/network.ts";
 import { isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
 import { linkMatchesId } from "../network/parse.ts";
-import { getsAddress, type NetworkdSetting, type SeedInterface } from "./model.ts";
+import { getsAddress, type SeedInterface } from "./model.ts";
 import { planSeedMetrics, type SeedMetrics } from "./route-metrics.ts";
 
 /** networkd uses the first file that matches, and this prefix sorts after the document's files and before DHCP (80-). */
@@ -102,51 +103,33 @@ function renderInterface(
 ): readonly RenderedFile[] {
   const { addresses, dhcp4, mtu, isOptional = false } = entry;
   const acceptsRa = usesRouterAdvertisements(entry);
-  const routes = (getsAddress(entry) ? entry.routes : []).map(({ to, via, metric }) => ({
-    to,
-    ...(via !== undefined && { via }),
-    metric: metrics[getIpFamily(to)].ofRoute(entry, metric),
-  }));
-  const dhcp6 = entry.dhcp6 || acceptsRa;
-  const link = { match, addresses: [...addresses], dhcp4, dhcp6, gateway: [], routes, optional: isOptional };
-  const settings: readonly NetworkdSetting[] = [
-    ["Network", "IPv6AcceptRA", acceptsRa],
-    ["DHCPv6", "WithoutRA", acceptsRa ? undefined : "solicit"],
-    ["DHCPv4", "RouteMetric", metrics[4].ofDhcp(entry)],
-    ["IPv6AcceptRA", "RouteMetric", metrics[6].ofDhcp(entry)],
-    ...(entry.settings ?? []),
-  ];
-  // The DNS servers belong to the link, so the document's dns.servers replace them as they do those from DHCP.
-  const dnsLines = [
-    ...entry.dnsServers.map((server) => `DNS=${server}`),
-    ...entry.searchDomains.map((domain) => `Domains=${domain}`),
-  ];
-  return renderNetworkdFiles({ links: [{ ...link, ...(mtu !== undefined && { mtu }) }] }).map((file) => {
-    const sections = file.content.trimEnd().split("\n\n");
-    const firstRoute = sections.findIndex((section) => section.startsWith("[Route]"));
-    const edited = sections.map((section, index) =>
-      withSettings(section, [
-        ...settings,
-        ["Route", "GatewayOnLink", entry.routes[index - firstRoute]?.isOnLink || undefined],
-      ]),
-    );
-    return {
-      ...file,
-      path: `${NETWORKD_DIRECTORY}/${SEED_LINK_FILE_PREFIX}${match}.network`,
-      content: `${edited.join("\n\n")}\n`
-        .replace(/^#.*/, "# Written by corium from the seed's network-config.")
-        .replace("[Network]", ["[Network]", ...(getsAddress(entry) ? dnsLines : [])].join("\n")),
-    };
-  });
-}
-
-/** Replaces or adds the lines of those settings that belong to this section of a networkd file. */
-function withSettings(section: string, settings: readonly NetworkdSetting[]): string {
-  const lines = section.split("\n");
-  for (const [name, key, value] of settings) {
-    if (value === undefined || lines[0] !== `[${name}]`) continue;
-    const index = lines.findIndex((line) => line.startsWith(`${key}=`));
-    lines[index < 0 ? lines.length : index] = `${key}=${value === true ? "yes" : value === false ? "no" : value}`;
-  }
-  return lines.join("\n");
+  const { routes = [], dnsServers = [], searchDomains = [] } = getsAddress(entry) ? entry : {};
+  const link: NetworkdLink = {
+    origin: "from the seed's network-config",
+    match,
+    addresses: [...addresses],
+    dhcp4,
+    dhcp6: entry.dhcp6 || acceptsRa,
+    gateway: [],
+    routes: routes.map(({ to, via, metric, isOnLink }) => ({
+      to,
+      ...(via !== undefined && { via }),
+      metric: metrics[getIpFamily(to)].ofRoute(entry, metric),
+      isOnLink,
+    })),
+    optional: isOptional,
+    ...(mtu !== undefined && { mtu }),
+    dnsServers,
+    searchDomains,
+    listsDnsFirst: true,
+    settings: [
+      ["Network", "IPv6AcceptRA", acceptsRa],
+      ["DHCPv6", "WithoutRA", acceptsRa ? undefined : "solicit"],
+      ["DHCPv4", "RouteMetric", metrics[4].ofDhcp(entry)],
+      ["IPv6AcceptRA", "RouteMetric", metrics[6].ofDhcp(entry)],
+      ...(entry.settings ?? []),
+    ],
+  };
+  const path = `${NETWORKD_DIRECTORY}/${SEED_LINK_FILE_PREFIX}${match}.network`;
+  return renderNetworkdFiles({ links: [link] }).map((file) => ({ ...file, path }));
 }
