@@ -51,6 +51,12 @@ export function parseCidr(text: string): Cidr | undefined {
   return { ip, prefix, first, last: first | host, hasHostBits: first !== ip.value };
 }
 
+/** Returns the prefix length of a netmask such as 255.255.255.0, or undefined if it is invalid or has gaps. */
+export function parseNetmask(text: string): number | undefined {
+  const mask = parseIp(text);
+  return mask && /^(1*)0*$/.exec(mask.value.toString(2).padStart(mask.family === 4 ? 32 : 128, "0"))?.[1]?.length;
+}
+
 export const cidrsOverlap = (a: Cidr, b: Cidr): boolean =>
   a.ip.family === b.ip.family && a.first <= b.last && b.first <= a.last;
 

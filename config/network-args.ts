@@ -3,7 +3,7 @@
  * for any. `testdata/network-args.txt` records what the image's generator accepts.
  */
 import { parseCmdline } from "./cmdline.ts";
-import { parseCidr, parseIp } from "./ip.ts";
+import { parseCidr, parseIp, parseNetmask } from "./ip.ts";
 import { getKernelArgName } from "./kernel-args.ts";
 import { type NetworkArgName, type NetworkArgProblem, networkArgMessages } from "./messages/network-args.ts";
 
@@ -36,8 +36,7 @@ const isMtuAndMac = ([mtu = "", ...mac]: readonly string[]): boolean =>
 
 function isNetmask(text: string, family: 4 | 6): boolean {
   if (/^(?:0|[1-9]\d*)?$/.test(text)) return Number(text) <= (family === 4 ? 32 : 128);
-  const mask = parseIp(text);
-  return family === 4 && mask !== undefined && /^1*0*$/.test(mask.value.toString(2).padStart(32, "0"));
+  return family === 4 && parseNetmask(text) !== undefined;
 }
 
 function checkIp(value: string): string | undefined {

@@ -1,6 +1,6 @@
 /** Reads version 1 of network-config, which is cloud-init's own format. */
 import { z } from "zod";
-import { getIpFamily, ipRangesOverlap, parseCidr, parseIp } from "../../config/ip.ts";
+import { getIpFamily, ipRangesOverlap, parseCidr, parseIp, parseNetmask } from "../../config/ip.ts";
 import type { SeedField } from "./field-reader.ts";
 import { getsAddress, type SeedInterface, type SeedInterfaces, type SeedRoute } from "./model.ts";
 import { buildSeedRoute, ONLY_PHYSICAL_INTERFACES, readSeedGateway, seedValueSchemas } from "./network-values.ts";
@@ -107,9 +107,7 @@ function readRange(field: SeedField, key: string, otherKey: string): string {
   const [address = "", ...suffix] = range.split("/");
   const assumed = parseIp(address)?.value === 0n ? "0" : getIpFamily(address) === 4 ? "24" : "64";
   const length = suffix.join("/") || (prefix ?? netmask ?? assumed);
-  const mask = parseIp(length);
-  const bits = mask?.value.toString(2).padStart(mask.family === 4 ? 32 : 128, "0");
-  return `${address}/${/^(1*)0*$/.exec(bits ?? "none")?.[1]?.length ?? length}`;
+  return `${address}/${parseNetmask(length) ?? length}`;
 }
 
 const readRoute = (field: SeedField): SeedRoute => ({
