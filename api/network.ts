@@ -12,6 +12,8 @@ export interface NetworkInterface {
   readonly gateways: readonly string[];
   /** Absent if systemd-resolved could not be queried. */
   readonly dnsServers?: readonly string[];
+  /** Set if the document's `links` configure the interface, so that the console cannot give it an address. */
+  readonly isInDocument?: true;
 }
 
 export interface NetworkCheck {

@@ -4,7 +4,7 @@ import { probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { ok, type Result } from "../../lib/core/result.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
 import { writeFiles } from "../../lib/files/write.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { CONSOLE_INTERFACE_FILE, CONSOLE_VLAN_PREFIX, NETWORKD_FILE_PREFIX } from "../../render/network.ts";
@@ -13,6 +13,7 @@ import { deleteLink, networkLinkChangeHooks, readUnmetLinkConditions } from "../
 import { linkMatchesId, parseDesiredLinkState } from "../network/parse.ts";
 import { readNetwork } from "../network/read.ts";
 import { listConsoleLinkFiles, listNetworkdFiles } from "../seed/set-network.ts";
+import { interfaceInDocumentError } from "./lint.ts";
 import { renderConsoleLinkFiles } from "./render.ts";
 
 /** The value lists the reasons why the saved setting does not work yet. */
@@ -28,7 +29,7 @@ export interface ConsoleAddressOptions {
 export async function setConsoleAddress(
   host: Host,
   setting: StaticAddressBody,
-  { replacesKeptLinks }: ConsoleAddressOptions,
+  options: ConsoleAddressOptions,
 ): Warnings {
   const network = await readNetwork(host);
   if (!network.ok) return network;
@@ -38,19 +39,20 @@ export async function setConsoleAddress(
     const hint = `available interfaces: ${nics.map(({ name }) => name).join(", ")}`;
     return fail("conflict", `network interface ${setting.interface} was not found`, { hint });
   }
-  const documentFiles = await listNetworkdFiles(host, NETWORKD_FILE_PREFIX);
-  if (!documentFiles.ok) return documentFiles;
-  const free = await checkNotInDocument(host, nic, replacesKeptLinks ? [] : documentFiles.value);
-  if (!free.ok) return free;
+  const taken = await listInterfacesInDocument(host, nics, options);
+  if (!taken.ok) return taken;
+  if (taken.value.includes(nic.name)) return err(interfaceInDocumentError(nic.name));
+  const kept = await listKeptLinkFiles(host, options);
+  if (!kept.ok) return kept;
   const files = renderConsoleLinkFiles(setting, await chooseMatch(host, nic, nics));
-  const replaced = await replaceFiles(host, files, replacesKeptLinks ? documentFiles.value : []);
+  const replaced = await replaceFiles(host, files, kept.value);
   return replaced.ok ? ok(await findAddressWarnings(host, setting, files)) : replaced;
 }
 
-export async function removeConsoleAddress(host: Host, { replacesKeptLinks }: ConsoleAddressOptions): Warnings {
+export async function removeConsoleAddress(host: Host, options: ConsoleAddressOptions): Warnings {
   const own = await listConsoleLinkFiles(host);
   if (!own.ok) return own;
-  const kept = replacesKeptLinks ? await listNetworkdFiles(host, NETWORKD_FILE_PREFIX) : ok([]);
+  const kept = await listKeptLinkFiles(host, options);
   if (!kept.ok) return kept;
   if (own.value.length + kept.value.length === 0)
     return fail("conflict", "no address was set at the console", {
@@ -60,20 +62,24 @@ export async function removeConsoleAddress(host: Host, { replacesKeptLinks }: Co
   return removed.ok ? ok([]) : removed;
 }
 
-async function checkNotInDocument(
+const listKeptLinkFiles = async (host: Host, { replacesKeptLinks }: ConsoleAddressOptions) =>
+  replacesKeptLinks ? listNetworkdFiles(host, NETWORKD_FILE_PREFIX) : ok([]);
+
+/** Returns the names of those `links` on which an address from the console would have no effect. */
+export async function listInterfacesInDocument(
   host: Host,
-  nic: NetworkLink,
-  paths: readonly string[],
-): Promise<Result<void, AppError>> {
-  for (const path of paths) {
+  links: readonly NetworkLink[],
+  { replacesKeptLinks }: ConsoleAddressOptions,
+): Promise<Result<readonly string[], AppError>> {
+  const paths = replacesKeptLinks ? ok([]) : await listNetworkdFiles(host, NETWORKD_FILE_PREFIX);
+  if (!paths.ok) return paths;
+  const ids: string[] = [];
+  for (const path of paths.value) {
     const text = await host.files.readText(path);
     if (!text.ok) return text;
-    if (linkMatchesId(nic, parseDesiredLinkState(text.value).id))
-      return fail("conflict", `the node's document configures ${nic.name}`, {
-        hint: "change links in the document, or use another interface",
-      });
+    ids.push(parseDesiredLinkState(text.value).id);
   }
-  return ok(undefined);
+  return ok(links.filter((link) => ids.some((id) => linkMatchesId(link, id))).map(({ name }) => name));
 }
 
 /** A MAC address still matches after the interface is renamed, but it must be built in and unique. */

@@ -23,6 +23,14 @@ test("sets the address only after the node's name is typed", () => {
   expect(play(["DHCP", "n1"]).request).toEqual({ method: "DELETE", path: "/v1/network/address" });
 });
 
+test("refuses an interface of the document before it asks for an address, but can remove an earlier one", () => {
+  const response = responseInput({ interfaces: [{ ...interfaces[0], isInDocument: true }] });
+  const after = (...lines: string[]) => playInputs(startAddressDialogue("n1", true), [response, ...lines]).last;
+  expect(after().lines[0]).toStartWith("the node's document configures eno1");
+  expect(after("192.0.2.10/24")).toEqual(after());
+  expect(after("dhcp", "n1").request?.method).toBe("DELETE");
+});
+
 test("warns before it changes a node in service", () => {
   expect(play(FIELDS, true).lines).toContainEqual(expect.stringMatching(/^warning: this node is in service/));
 });

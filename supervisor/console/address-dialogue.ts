@@ -1,11 +1,13 @@
 /** The dialogue for `e`, which gives one network interface a static address, or removes that address. */
 import type { NetworkInterface, StaticAddressBody } from "../../api/network.ts";
 import { describeInterface, describeStaticAddress } from "../../api/messages/network.ts";
+import { formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import {
   findAddressProblem,
   findDnsProblem,
   findGatewayProblem,
   findVlanProblem,
+  interfaceInDocumentError,
 } from "../../provision/console-address/lint.ts";
 import {
   type Dialogue,
@@ -30,7 +32,7 @@ export function* startAddressDialogue(name: string, isInService: boolean): ApiDi
     "no network interface found",
     promptForNumber("which interface gets the static address?", nics, describeInterface),
   );
-  const body = yield* promptForSettings(nic);
+  const body = yield* nic.isInDocument === true ? promptForRemoval(nic) : promptForSettings(nic);
   const effect =
     body === undefined
       ? ["this will remove the address that was set here, and links kept by a reset"]
@@ -47,6 +49,14 @@ export function* startAddressDialogue(name: string, isInService: boolean): ApiDi
     ...saved.json.warnings.map((text) => `warning: ${text}`),
     HOW_TO_CHECK,
   ];
+}
+
+/** An address that was set before the document took the interface over would return without that link. */
+function* promptForRemoval({ name }: NetworkInterface): Dialogue<never, undefined> {
+  const refusal = formatErrorOnOneLine(interfaceInDocumentError(name));
+  const label = "type dhcp to remove an address that was set here before";
+  yield* promptForField(label, (text) => (text === "dhcp" ? undefined : refusal), refusal);
+  return undefined;
 }
 
 /** Returns undefined if the operator wants no static address. */

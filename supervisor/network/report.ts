@@ -5,7 +5,11 @@ import { isPhysicalNic, isVirtualUplink, type NetworkState } from "../../provisi
 import { readDnsServers } from "./dns.ts";
 import { parseLinkDnsServers } from "./parse.ts";
 
-export async function readNetworkReport(host: Host, { links, routes }: NetworkState): Promise<NetworkAnswer> {
+export async function readNetworkReport(
+  host: Host,
+  { links, routes }: NetworkState,
+  namesInDocument: readonly string[],
+): Promise<NetworkAnswer> {
   const resolved = await host.exec({ argv: ["resolvectl", "dns"], timeoutMs: 5_000 });
   const dnsByLink = parseLinkDnsServers(resolved.stdout);
   const interfaces = links
@@ -22,6 +26,7 @@ export async function readNetworkReport(host: Host, { links, routes }: NetworkSt
         .filter(({ device, destination }) => device === name && destination === "default")
         .flatMap(({ gateway }) => gateway ?? []),
       ...(resolved.exitCode === 0 && { dnsServers: dnsByLink.get(name) ?? [] }),
+      ...(namesInDocument.includes(name) && { isInDocument: true as const }),
     }));
   return { interfaces, dnsServers: await readDnsServers(host) };
 }

@@ -73,10 +73,14 @@ test("refuses a remote admin, invalid input, unreadable interfaces and a change 
 });
 
 test("leaves a document's interface alone, but replaces the links that a reset has kept", async () => {
-  const { set, state, fake, network } = await createNode();
+  const { call, set, state, fake, network } = await createNode();
+  const listMarks = async () =>
+    (JSON.parse((await call("GET", "/v1/network")).text) as NetworkAnswer).interfaces.map((each) => each.isInDocument);
   fake.put(DOCUMENT_FILE, "[Match]\nName=eno1\n");
   expect((await set()).text).toContain("the node's document configures eno1");
+  expect(await listMarks()).toEqual([true, undefined]);
   state.meta.set("held", "1");
+  expect(await listMarks()).toEqual([undefined, undefined]);
   expect((await set()).status).toBe(200);
   expect([fake.text(DOCUMENT_FILE), network.addressesOf("eno1")]).toEqual([undefined, [SETTING.address]]);
 });

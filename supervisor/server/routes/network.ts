@@ -12,6 +12,7 @@ import {
 } from "../../../provision/console-address/lint.ts";
 import {
   type ConsoleAddressOptions,
+  listInterfacesInDocument,
   removeConsoleAddress,
   setConsoleAddress,
 } from "../../../provision/console-address/set-address.ts";
@@ -91,11 +92,16 @@ export const NETWORK_ROUTES: readonly Route[] = [
 
 const checkers = new WeakMap<ApiServices, NetworkChecker>();
 
+const readAddressOptions = ({ state }: ApiServices): ConsoleAddressOptions => ({
+  replacesKeptLinks: state.meta.get("held") !== undefined && state.documents.latest() === undefined,
+});
+
 async function handleGetNetwork({ services, query, requester }: RouteContext): Promise<RouteResult<"getNetwork">> {
   const { host, state } = services;
   const network = await readNetwork(host);
   if (!network.ok) return problem(503, formatErrorForResponse(network.error), { reason: network.error.code });
-  const report = await readNetworkReport(host, network.value);
+  const inDocument = await listInterfacesInDocument(host, network.value.links, readAddressOptions(services));
+  const report = await readNetworkReport(host, network.value, inDocument.ok ? inDocument.value : []);
   if (!isQueryFlagSet(query.get("check"))) return jsonResponse(200, report);
   // A rehearsal must not contact the original's endpoint.
   const document = readRehearsalRecord(state.meta) ? undefined : createCurrentDocumentReader(state)()?.document;
@@ -122,8 +128,7 @@ async function changeAddress(
     // A first boot may be waiting for this very address.
     if (running !== undefined && running.kind !== "bootstrap")
       return problem(409, formatOperationBusyMessage(running), { reason: "busy" });
-    const replacesKeptLinks = state.meta.get("held") !== undefined && state.documents.latest() === undefined;
-    const changed = await change(host, { replacesKeptLinks });
+    const changed = await change(host, readAddressOptions(services));
     if (!changed.ok) {
       const { code } = changed.error;
       return problem(code === "conflict" ? 409 : 503, formatErrorForResponse(changed.error), { reason: code });
