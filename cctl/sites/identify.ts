@@ -7,7 +7,7 @@ import { type AppError, formatErrorOnOneLine } from "../../lib/core/app-error.ts
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeStatusResult } from "../nodes/query-nodes.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { type StoredClusterRecord, readClusterRecords } from "../store/cluster-record.ts";
+import { readIntactClusterRecords } from "../store/cluster-record.ts";
 import { listRecordsOfNode } from "../store/managed-nodes.ts";
 import { type PinnedNode, listCurrentPinnedNodes } from "../store/pins.ts";
 import {
@@ -44,7 +44,8 @@ export async function identifyAndRememberSites(
 /** Gives another store the names of the sites. It does not get the cluster records, which hold secrets. */
 export async function copySiteNames(context: CctlContext, to: CctlStore): Promise<void> {
   const memberships = await readMemberships(context, await readSeenClusters(context.store), new Map());
-  if (memberships.length > 0) await writeSeenClusters(context.files, to, toSeenClusters(memberships));
+  const copies = memberships.map((each) => ({ ...each, ...(each.recordName && { isRecordElsewhere: true as const }) }));
+  if (copies.length > 0) await writeSeenClusters(context.files, to, toSeenClusters(copies));
 }
 
 const toSeenClusters = (memberships: readonly NodeMembership[]): SeenClustersByFingerprint =>
@@ -60,10 +61,10 @@ async function readMemberships(
     context.io.err(`cctl: warning: the names of clusters may be missing: ${reason}\n`);
     return [];
   };
-  const [pins, read] = [await context.store.nodes(), await readClusterRecords(context, undefined)];
-  const records = read.ok ? read.value : warn(read.error);
+  const [pins, read] = [await context.store.nodes(), await readIntactClusterRecords(context, undefined)];
+  for (const { error } of read.damaged) warn(error);
   return listCurrentPinnedNodes(pins.ok ? pins.value : warn(pins.error)).flatMap(
-    (pin) => findMembership(pin, statuses.get(pin.fingerprint), seen[pin.fingerprint], records) ?? [],
+    (pin) => findMembership(pin, statuses.get(pin.fingerprint), seen[pin.fingerprint], read) ?? [],
   );
 }
 
@@ -71,20 +72,27 @@ function findMembership(
   pin: PinnedNode,
   status: NodeAnswer | undefined,
   seen: SeenCluster | undefined,
-  records: readonly StoredClusterRecord[],
+  { records, damaged }: Awaited<ReturnType<typeof readIntactClusterRecords>>,
 ): NodeMembership | undefined {
   // A rehearsal has the names of its original, but is a cluster of its own.
   if (status?.rehearsal) return { pin, cluster: formatRehearsalName(status.rehearsal.cluster), role: "single" };
   const stored = records.find((each) => listRecordsOfNode([each], pin).length > 0);
+  const isSeenRecord = ({ path }: { readonly path: string }): boolean => path.endsWith(`/${seen?.recordName}.json`);
   // A record name from another store counts only until this store gives that name to a record of its own.
-  const copiedName = records.some(({ path }) => path.endsWith(`/${seen?.recordName}.json`))
-    ? undefined
-    : seen?.recordName;
-  const recordName = stored ? basename(stored.path, ".json") : copiedName;
+  const isRecordElsewhere = !stored && seen?.isRecordElsewhere === true && !records.some(isSeenRecord);
+  const seenName = isRecordElsewhere || damaged.some(isSeenRecord) ? seen?.recordName : undefined;
+  const recordName = stored ? basename(stored.path, ".json") : seenName;
   const reported = parseSeenCluster(status) ?? parseSeenCluster(seen);
   const cluster = reported?.cluster ?? recordName?.replace(/@\d+$/, "");
   // A node omits its cluster's ID while it cannot read its data disk.
   const clusterID = reported?.clusterID ?? seen?.clusterID ?? stored?.record.clusterId;
   if (cluster === undefined) return undefined;
-  return { ...reported, pin, cluster, ...(clusterID && { clusterID }), ...(recordName && { recordName }) };
+  return {
+    ...reported,
+    pin,
+    cluster,
+    ...(clusterID && { clusterID }),
+    ...(recordName && { recordName }),
+    ...(isRecordElsewhere && { isRecordElsewhere }),
+  };
 }

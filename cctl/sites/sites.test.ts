@@ -59,6 +59,28 @@ test("records name the sites that no list has reached, also in a store that is i
   expect(sites.host.text("/bob/seen-clusters.json")).not.toContain("hunter2");
 });
 
+test("a damaged record does not hide the name of another site that no list has reached", async () => {
+  using sites = await start("shop");
+  sites.record(0, "shop");
+  sites.powerOff(0);
+  sites.host.put(`${STORE}/clusters/depot.json`, "{");
+  expect(await sites.list()).toEqual(["shop unknown unreachable"]);
+});
+
+test("a record's name is remembered while the record is damaged, and forgotten once it is deleted", async () => {
+  using sites = await start("shop");
+  const isRemembered = async () => {
+    await sites.list();
+    return sites.host.text(`${STORE}/seen-clusters.json`)?.includes("shop@2");
+  };
+  sites.record(0, "shop@2");
+  await sites.list();
+  sites.host.put(`${STORE}/clusters/shop@2.json`, "{");
+  expect(await isRemembered()).toBe(true);
+  await sites.host.files.remove(`${STORE}/clusters/shop@2.json`);
+  expect(await isRemembered()).toBe(false);
+});
+
 test("a node of an older release is grouped by its record", async () => {
   using sites = await start("shop");
   sites.record(0, "shop");

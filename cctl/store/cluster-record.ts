@@ -6,7 +6,7 @@ import * as z from "zod";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Files } from "../../lib/core/ports.ts";
-import { ok, type Result } from "../../lib/core/result.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { CctlStore } from "./store.ts";
 import { readUserText } from "./user-text.ts";
 
@@ -102,24 +102,40 @@ const recordSchema = z.looseObject({
   ),
 });
 
+interface DamagedClusterRecord {
+  readonly path: string;
+  readonly error: AppError;
+}
+
 /** Reads the records of all clusters that have this name, or of every cluster. Unknown fields are kept. */
 export async function readClusterRecords(
-  { files, store }: StoreContext,
+  context: StoreContext,
   clusterName: string | undefined,
 ): Promise<Result<readonly StoredClusterRecord[], AppError>> {
-  if (store.dir === "") return ok([]);
-  const names = await files.list(`${store.dir}/clusters`);
-  if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
+  const { records, damaged } = await readIntactClusterRecords(context, clusterName);
+  return damaged[0] === undefined ? ok(records) : err(damaged[0].error);
+}
+
+/** Use this only for display, because a decision needs every record. */
+export async function readIntactClusterRecords(
+  { files, store }: StoreContext,
+  clusterName: string | undefined,
+): Promise<{ readonly records: readonly StoredClusterRecord[]; readonly damaged: readonly DamagedClusterRecord[] }> {
+  const directory = `${store.dir}/clusters`;
+  const names = store.dir === "" ? ok([]) : await files.list(directory);
+  if (!names.ok)
+    return { records: [], damaged: names.error.code === "ENOENT" ? [] : [{ path: directory, error: names.error }] };
   const records: StoredClusterRecord[] = [];
+  const damaged: DamagedClusterRecord[] = [];
   const isWanted = (name: string): boolean =>
     clusterName === undefined ? name.endsWith(".json") : name.replace(/@\d+/, "") === `${clusterName}.json`;
   for (const name of names.value.filter(isWanted).toSorted()) {
-    const path = `${store.dir}/clusters/${name}`;
+    const path = `${directory}/${name}`;
     const record = await readClusterRecord(files, path);
-    if (!record.ok) return record;
-    records.push({ path, record: record.value });
+    if (record.ok) records.push({ path, record: record.value });
+    else damaged.push({ path, error: record.error });
   }
-  return ok(records);
+  return { records, damaged };
 }
 
 async function readClusterRecord(files: Files, path: string): Promise<Result<ClusterRecord, AppError>> {

@@ -13,9 +13,11 @@ const seenClusterSchema = z.object({
   endpoint: z.string().optional(),
   /** The name of the cluster record that has the node, such as `shop@2`. */
   recordName: z.string().optional(),
+  /** Set if that record is in another store, from which `cctl pki issue --to` copied the name. */
+  isRecordElsewhere: z.literal(true).optional(),
   role: z.string().optional(),
 });
-const reportedSchema = seenClusterSchema.omit({ recordName: true });
+const reportedSchema = seenClusterSchema.omit({ recordName: true, isRecordElsewhere: true });
 
 export type SeenCluster = z.output<typeof seenClusterSchema>;
 export type SeenClustersByFingerprint = Readonly<Record<string, SeenCluster>>;

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { formatAwaitingConfirmation } from "../../apply/confirmation.ts";
 import type { StoryNode } from "../../test/stories/story-node.ts";
@@ -115,7 +115,7 @@ test("offers no changes to a role below admin, and sends none to the node", asyn
   expect(await session.call("keep", { ...request, typed: "n1" })).toBe("confirmed: nothing restarted");
 });
 
-test("a plan warns if a cluster file manages this node, or if that cannot be checked", async () => {
+test("a plan warns if a cluster file manages this node or if that cannot be checked, but not once its record is deleted", async () => {
   mkdirSync(join(site.home, ".corium/clusters"));
   const warningWith = async (machines: unknown): Promise<string | undefined> => {
     writeFileSync(join(site.home, ".corium/clusters/shop.json"), JSON.stringify({ machines }));
@@ -125,6 +125,9 @@ test("a plan warns if a cluster file manages this node, or if that cannot be che
   expect(await warningWith({ n1: { fingerprint: node.fingerprint } })).toStartWith("A cluster file manages this node");
   const dir = join(site.home, "bob");
   await site.cctl("pki", "issue", "--to", dir, "--name", "bob", "--role", "admin");
+  await site.cctl("nodes");
+  rmSync(join(site.home, ".corium/clusters/shop.json"));
+  expect((await plan(changed)).clusterFileWarning).toBeUndefined();
   expect(await warningWith(7)).toMatch(/^Failed to check.*shop\.json/);
   session = await openUiSession(await site.ui(["--no-open", "--dir", dir]));
   expect((await plan(changed)).clusterFileWarning).toStartWith("A cluster file manages this node");

@@ -114,7 +114,7 @@ async function findClusterFileWarning(context: CctlContext, pin: PinnedNode): Pr
     return `Failed to check whether a cluster file manages this node: ${formatErrorOnOneLine(managed.error)}`;
   // A store from `cctl pki issue --to` has no records, but knows which nodes they had.
   const seen = (await readSeenClusters(context.store))[pin.fingerprint];
-  return managed.value.length === 0 && seen?.recordName === undefined
+  return managed.value.length === 0 && seen?.isRecordElsewhere !== true
     ? undefined
     : "A cluster file manages this node. Make the change in that file too, or the next `cctl cluster apply` undoes or refuses it.";
 }
