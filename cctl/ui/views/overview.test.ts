@@ -3,27 +3,10 @@ import type { NodeAnswer } from "../../../api/wire.ts";
 import { fail } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
 import type { Operation } from "../../../api/records.ts";
+import { cachedNode, healthyNode } from "../../../test/support/ui-status.ts";
 import type { StyledLine } from "../model.ts";
-import type { NodePollResult, CachedNodeStatus, ObservedOperation } from "./snapshot.ts";
+import type { NodePollResult, ObservedOperation } from "./snapshot.ts";
 import { buildUiOverview } from "./overview.ts";
-
-const healthyNode: NodeAnswer = {
-  hostname: "n1",
-  machineID: "",
-  bootstrapped: true,
-  phase: "in-service",
-  os: { name: "Debian", kernel: "6", booted: { version: "0.1.0" } },
-  health: { verdict: "healthy", uptimeSeconds: 1, checks: [] },
-  management: { claimedBy: "SHA256:x" },
-  storage: { arrays: [], mounts: [] },
-  overlay: [],
-  config: { state: "in-sync", reasons: [] },
-};
-
-function cachedNode(lastPoll: Partial<NodePollResult>, name = "n1"): CachedNodeStatus {
-  const pollResult = { status: ok(healthyNode), atMs: 0, monotonicMs: 0, ...lastPoll };
-  return { address: name, name, selector: name, pollCount: 1, lastPoll: pollResult, ageMs: 1_000, isStale: false };
-}
 
 function watching(more: Partial<Operation>, confirmation?: ObservedOperation["confirmation"]): Partial<NodePollResult> {
   const requester = { kind: "local" } as const;
