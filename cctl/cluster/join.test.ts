@@ -50,6 +50,18 @@ test("follows a first boot through its operation, and requests the full status o
   expect([...activities]).toContain("starting k0s");
 });
 
+test("does not report that the node waits for an upload that it has just received", async () => {
+  const { context, client, elapsedMs } = createBootingNode(7_000, "succeeded");
+  const waiting = { setup: { isLive: false, state: "waiting", message: "waiting for the upload" } };
+  const get = async () => (elapsedMs() <= 500 ? ok({ json: waiting }) : client.get("/v1/node"));
+  const activities = new Set<string>();
+  await followFirstBoot(context, { ...client, get } as NodeClient, {
+    report: (activity) => activities.add(activity),
+    upload: async () => ok(elapsedMs() === 0),
+  });
+  expect([...activities]).toEqual(["starting k0s"]);
+});
+
 test("reports the node's error when the operation fails", async () => {
   const { context, client } = createBootingNode(1_000, "failed");
   const result = await followFirstBoot(context, client, { report: () => undefined });

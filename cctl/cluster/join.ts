@@ -17,6 +17,8 @@ export const POLL_INTERVAL_MS = 500;
 const STATUS_INTERVAL_MS = 30_000;
 /** Checking whether a node's turn has come sends no request. */
 const TURN_POLL_MS = 50;
+/** A first boot checks twice a second whether its uploads have arrived. */
+const UPLOAD_NOTICE_MS = 500;
 
 /** A join token that the node gets only once it is installed and its turn has come. */
 export interface DeferredToken {
@@ -35,8 +37,8 @@ export interface FirstBootWatch {
   readonly token?: DeferredToken | undefined;
   /** May be called, also repeatedly, once the node is a member of its cluster but is not in service yet. */
   readonly onJoined?: () => void;
-  /** Called with each status of the installed node, to upload what its first boot may wait for. */
-  readonly upload?: (client: NodeClient, status: NodeAnswer) => Promise<Result<unknown, AppError>>;
+  /** Called with each status of the installed node, to upload what its first boot may wait for. Returns true if it did. */
+  readonly upload?: (client: NodeClient, status: NodeAnswer) => Promise<Result<boolean, AppError>>;
   /** Returns a client for the node's new address, if the node has moved. */
   readonly relocate?: () => Promise<NodeClient | undefined>;
 }
@@ -97,6 +99,11 @@ export async function followFirstBoot(
     const [isInstalled, hasFailed] = [status.setup?.isLive === false, status.setup?.state === "failed"];
     const uploaded = isInstalled ? await upload?.(client, status) : undefined;
     if (uploaded?.ok === false) return uploaded.error.code === "unreachable" ? note(NOT_RESPONDING) : uploaded;
+    if (uploaded?.value === true) {
+      // This status is older than the upload, and the node takes a moment to notice it.
+      await clock.sleep(UPLOAD_NOTICE_MS, signal);
+      return undefined;
+    }
     if (hasFailed && canRetry && unsent === undefined) [unsent, canRetry] = [token, false];
     // A failure before the token has been sent may be due to the token's absence, and the token starts a new attempt.
     if (unsent === undefined || !isInstalled) {

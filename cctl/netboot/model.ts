@@ -70,9 +70,10 @@ export interface NetbootInterface {
 
 export const NETBOOT_STAGES = {
   waiting: "waiting for it to boot from the network",
-  waitingForDisk: "waiting for it to boot from its disk",
+  // A machine that was installed once may have a blank disk now.
+  waitingForDisk: "waiting for it to boot, from its disk or from the network",
   offered: "loading iPXE",
-  disk: "booting from its disk",
+  disk: "looking for an installed system on its disks",
   kernel: "loading the kernel",
   root: "downloading the root image",
   starting: "starting the installer",

@@ -82,13 +82,13 @@ testNeeding(NEEDS, "answers only listed machines, offers no address, and lists t
 
 testNeeding(
   NEEDS,
-  "waits for an installed machine to boot from its disk, and for others from the network",
+  "waits for an installed machine to boot in either way, and for others to boot from the network",
   async () => {
     const { lan, options } = await getSite();
     await using server = await startNetbootProcess(lan.laptop, options);
     expect((await server.state()).machines).toEqual({
       first: { stage: "waiting for it to boot from the network", addresses: [] },
-      second: { stage: "waiting for it to boot from its disk", addresses: [] },
+      second: { stage: "waiting for it to boot, from its disk or from the network", addresses: [] },
     });
   },
 );

@@ -45,17 +45,18 @@ export function createFirstBootUploader(
   { k0sConsent }: ApplyRequest,
 ) {
   let lacksBundles = one.status.setup?.isLive === true;
-  return async (client: NodeClient, { restore }: NodeAnswer): Promise<Known<unknown>> => {
+  return async (client: NodeClient, { restore }: NodeAnswer): Promise<Known<boolean>> => {
     const pushed = lacksBundles ? await pushBundlesOf(run, one, client) : ok(undefined);
     if (!pushed.ok) return pushed;
+    const hasPushed = lacksBundles && (one.bundles ?? []).length > 0;
     lacksBundles = false;
-    if (backup === undefined || restore?.isUploadDue !== true) return pushed;
+    if (backup === undefined || restore?.isUploadDue !== true) return ok(hasPushed);
     run.report(one.label, `uploading ${backup.name}`);
     const sent = await uploadBackup(client, backup.name, backup.read(client));
     if (!sent.ok) return sent;
     if (sent.value !== backup.sha256) return fail("backup-changed", `${backup.name} has changed since it was verified`);
     const started = await client.post("/v1/restore", { sha256: sent.value }, toK0sConsentHeader(k0sConsent));
     // The status may be older than an upload that has already arrived, or the machine may have rebooted meanwhile.
-    return started.ok || !hasErrorCode(started.error, "busy", "upload") ? started : ok(undefined);
+    return started.ok || hasErrorCode(started.error, "busy", "upload") ? ok(true) : started;
   };
 }
