@@ -313,6 +313,14 @@ describe("a backup is not written to a directory", () => {
   });
 });
 
+test("a container node stores its backups although its host's disk is over half full", async () => {
+  const node = createNode("path: /var/lib/corium/backups");
+  const state = { target: "/var/lib/corium", source: "/dev/sda1[/lab/node1/state]", size: 2 ** 40, avail: 2 ** 35 };
+  node.host.programs.set("findmnt", () => JSON.stringify({ filesystems: [state] }));
+  await runNextDay(node);
+  expect(node.host.paths("/var/lib/corium/backups")).toEqual([expect.stringMatching(/\.tar\.age$/)]);
+});
+
 describe("an S3 bucket", () => {
   let s3: FakeS3Server;
   afterEach(() => s3.close());

@@ -82,8 +82,9 @@ export function checkBackupFreeSpace(
 ): Result<void, AppError> {
   const containingMount = checkBackupDirectory(facts);
   if (!containingMount.ok) return containingMount;
-  const { point, sizeBytes = 0, availableBytes = 0 } = containingMount.value;
-  const isState = point === facts.stateDir;
+  const { point, source, sizeBytes = 0, availableBytes = 0 } = containingMount.value;
+  // findmnt adds the directory in brackets if only that is mounted, as on a container node, which shares its host's disk.
+  const isState = point === facts.stateDir && !source.endsWith("]");
   const sharesK0sFilesystem =
     facts.isForOtherNode && containingMount.value === findContainingMount(K0S_DATA_DIR, facts.mounts);
   const reserve = Math.floor(
