@@ -20,6 +20,8 @@ type ExecHost = Pick<Host, "exec">;
 type Outcome<T = void> = Promise<Result<T, AppError>>;
 
 const METADATA_TIMEOUT_MS = 10 * 60_000;
+/** `restic init` writes two small files. It would retry for 15 minutes if the bucket does not accept its requests. */
+const INIT_TIMEOUT_MS = 2 * 60_000;
 const TRANSFER_TIMEOUT_MS = 48 * 60 * 60_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 /** With this exit status, `restic backup` has saved a snapshot that lacks some files. */
@@ -56,7 +58,7 @@ const unexpectedOutput = (command: string): Result<never, AppError> =>
   fail("tool-failed", `failed to parse the output of restic ${command}`);
 
 export const initRepository = (host: ExecHost, repository: ResticRepository): Outcome =>
-  runRestic(host, repository, ["init"]);
+  runRestic(host, repository, ["init"], INIT_TIMEOUT_MS);
 
 /** Saves one directory. The snapshot is complete only if `skipped` is empty. */
 export async function createSnapshot(
