@@ -7,6 +7,7 @@ import { buildPersistentVolume } from "../../test/support/fake-volumes-api.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { readClusterStateForBackup } from "../backup/cluster-facts.ts";
+import { MISSING_VOLUMES_PATH } from "../volumes/missing.ts";
 import { readRestoreProgress } from "./progress.ts";
 import { createRestoredWorkloadWatcher } from "./workload-watch.ts";
 
@@ -250,6 +251,15 @@ test("a recovery still waits for a pod whose volume is on a remaining node", asy
 
 test("the restore of an ordinary backup waits for pods whose volumes are on another controller", async () => {
   expect((await setUpLostVolume({}).after(0)).missing).toHaveLength(2);
+});
+
+test("names the missing directory that a restored pod waits for, but not one without a pod", async () => {
+  const { host, after } = setUpLostVolume({});
+  const lost = ["notes", "unused"].map((claim) => ({ name: `apps/${claim}`, path: `/var/lib/volumes/${claim}` }));
+  host.put(MISSING_VOLUMES_PATH, JSON.stringify(lost));
+  expect((await after(0)).missing.slice(2)).toEqual([
+    "volume claim apps/notes: its directory /var/lib/volumes/notes is missing",
+  ]);
 });
 
 test("a rehearsal does not wait for further replicas that cannot be scheduled, and suggests nothing for workers", async () => {

@@ -24,6 +24,7 @@ import {
 } from "./progress.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import { recordWatcherEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
+import { readLostDirectories } from "../volumes/missing.ts";
 
 export interface RestoredWorkloadWatchDependencies extends Omit<
   WatcherDependencies<"meta" | "baseline" | "operations">,
@@ -80,6 +81,14 @@ export function createRestoredWorkloadWatcher(
     return waiting.flatMap(({ id, claims }) => (claims.some((claim) => gone.has(claim)) ? id : []));
   }
 
+  /** Kubernetes reports only `ContainerCreating` for a pod whose volume has no directory. */
+  async function describeAwaitedDirectories({ pods }: ClusterWorkloadState): Promise<readonly string[]> {
+    const awaited = new Set(pods.flatMap(({ isExpected, isReady, claims }) => (isExpected && !isReady ? claims : [])));
+    return (await readLostDirectories(host))
+      .filter(({ name }) => awaited.has(name))
+      .map(({ name, path }) => `volume claim ${name}: its directory ${path} is missing`);
+  }
+
   async function inspect(
     { sinceMs, notRunning, isRecovery }: PostRestoreWorkloadStatus,
     untilMs: number,
@@ -101,10 +110,12 @@ export function createRestoredWorkloadWatcher(
     const stranded = isRehearsal ? listSurplusReplicas(snapshot.value) : lost;
     const criteria = { sinceMs, untilMs, ignored: notRunning, ownNode, stranded: new Set(stranded) };
     const found = findMissingWorkloads(snapshot.value, criteria);
-    const overflow = found.length > MAX_LISTED ? [`and ${found.length - MAX_LISTED} more`] : [];
+    const causes = found.length === 0 ? [] : await describeAwaitedDirectories(snapshot.value);
+    const lines = [...found.map(({ id, reason }) => `${id}: ${reason}`), ...causes];
+    const overflow = lines.length > MAX_LISTED ? [`and ${lines.length - MAX_LISTED} more`] : [];
     const workers = found.flatMap(({ silentNode }) => silentNode ?? []).filter((worker) => worker.name !== name);
     return {
-      missing: [...balancer, ...found.slice(0, MAX_LISTED).map(({ id, reason }) => `${id}: ${reason}`), ...overflow],
+      missing: [...balancer, ...lines.slice(0, MAX_LISTED), ...overflow],
       // In a rehearsal, these commands would act on the original's workers.
       hints: isRehearsal ? [] : formatMissingWorkerHints(workers.slice(0, MAX_HINTED_WORKERS)),
       ...((isRecovery ?? isRehearsal) && { stranded }),

@@ -26,15 +26,19 @@ export function describeLostDirectory({ name, path }: LostDirectory, { backup }:
 }
 
 /** Returns the watch's last findings, except those whose directory is back. */
-export async function readMissingVolumes(host: Host, document: Document): Promise<readonly MissingVolume[]> {
-  const text = document.volumes && (await host.files.readText(MISSING_VOLUMES_PATH));
-  const found = text?.ok === true ? parseJson(text.value) : undefined;
-  const missing: MissingVolume[] = [];
+export async function readLostDirectories(host: Host): Promise<readonly LostDirectory[]> {
+  const text = await host.files.readText(MISSING_VOLUMES_PATH);
+  const found = text.ok ? parseJson(text.value) : undefined;
+  const lost: LostDirectory[] = [];
   for (const volume of Array.isArray(found) ? (found as readonly LostDirectory[]) : []) {
-    if (await isDirectoryMissing(host, volume.path))
-      missing.push({ ...volume, problem: describeLostDirectory(volume, document) });
+    if (await isDirectoryMissing(host, volume.path)) lost.push(volume);
   }
-  return missing;
+  return lost;
+}
+
+export async function readMissingVolumes(host: Host, document: Document): Promise<readonly MissingVolume[]> {
+  const lost = document.volumes === undefined ? [] : await readLostDirectories(host);
+  return lost.map((volume) => ({ ...volume, problem: describeLostDirectory(volume, document) }));
 }
 
 export function findMissingVolumeProblems(missing: readonly MissingVolume[] = []): readonly HealthProblem[] {
