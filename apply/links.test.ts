@@ -1,6 +1,7 @@
 /** Tests changes to `links`, `dns` and `time` on a bootstrapped node. */
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
+import { setConsoleAddress } from "../provision/console-address/set-address.ts";
 import { RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE, waitForTimeSyncDropInPath } from "../render/network.ts";
 import { FAKE_INTERFACE_MACS, fakeNetwork } from "../test/support/fake-network.ts";
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";
@@ -49,6 +50,21 @@ test("applies and rolls back a new bond mode and VLAN ID, and deletes removed de
   expect(settings()).toEqual(["Mode=802.3ad", "Id=7"]);
   await tell(await post(`links: [${PRIMARY_LINK}]`), "confirm");
   expect([...network.devices.keys()]).toEqual([]);
+});
+
+test.each([{}, { vlan: 7 }])("a rollback returns to the address that was set at the console (%j)", async (tag) => {
+  const { post, tell, network, fake } = nodeWith("");
+  network.lease = undefined;
+  const setting = { interface: "eno1", address: "192.0.2.10/24", gateway: "192.0.2.1", ...tag };
+  await setConsoleAddress(fake, setting, { replacesKeptLinks: false });
+  const listHolders = () => ["eno1", ...network.devices.keys()].filter((name) => network.addressesOf(name).length > 0);
+  const before = listHolders();
+  const changed = await post(
+    "links: [{match: eno1}, {name: v, vlan: {link: eno1, id: 7}, addresses: [192.0.2.10/24], gateway: 192.0.2.1}]",
+  );
+  expect(listHolders()).toEqual(["v"]);
+  await tell(changed, "take-back");
+  expect([listHolders(), before.flatMap((name) => network.addressesOf(name))]).toEqual([before, [setting.address]]);
 });
 
 test("also rewrites the parent links' files, without which networkd would not recreate a VLAN or fill a bond", async () => {
