@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import type { NodeAnswer } from "../../../api/wire.ts";
 import { fail } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
 import type { Operation } from "../../../api/records.ts";
