@@ -3,6 +3,8 @@
  * every key that nothing has read is reported, so that no setting is dropped in silence.
  */
 import { z } from "zod";
+import type { LinesByCollection } from "../../config/foreign-yaml.ts";
+import { withLineNumber } from "./model.ts";
 
 const MAX_ENTRIES = 64;
 const mapSchema = z.record(z.string(), z.unknown());
@@ -10,18 +12,34 @@ const mapSchema = z.record(z.string(), z.unknown());
 /** Abandons the innermost `entry`. */
 class UnusableEntry extends Error {}
 
-/** A value of the file. Messages give its path and never the value, which may be a Wi-Fi password. */
+interface SeedFile {
+  readonly warnings: string[];
+  readonly linesByCollection: LinesByCollection;
+}
+
+/** A value of the file. Messages give its line and path, and never the value, which may be a Wi-Fi password. */
 export class SeedField {
   readonly value: unknown;
+  /** A missing field has the line of its map. */
+  readonly line: number | undefined;
   private readonly path: string;
-  private readonly warnings: string[];
+  private readonly file: SeedFile;
   private readonly children = new Map<string, SeedField>();
   private mapValue: Readonly<Record<string, unknown>> | undefined;
 
-  constructor(value: unknown, warnings: string[], path = "") {
+  constructor(value: unknown, file: SeedFile, path = "", line?: number) {
     this.value = value === "" ? undefined : value;
-    this.warnings = warnings;
+    this.file = file;
     this.path = path;
+    this.line = line;
+  }
+
+  private createChild(key: string | number, value: unknown, path: string): SeedField {
+    return new SeedField(value, this.file, path, this.file.linesByCollection.get(this.value)?.get(key) ?? this.line);
+  }
+
+  private warn(message: string): void {
+    this.file.warnings.push(withLineNumber(this.line, message));
   }
 
   private get map(): Readonly<Record<string, unknown>> {
@@ -32,7 +50,7 @@ export class SeedField {
   at(key: string): SeedField {
     const name = key.slice(0, 40).replaceAll(/[^!-~]/g, "?");
     const path = this.path === "" ? name : `${this.path}.${name}`;
-    const child = this.children.get(key) ?? new SeedField(this.map[key], this.warnings, path);
+    const child = this.children.get(key) ?? this.createChild(key, this.map[key], path);
     this.children.set(key, child);
     return child;
   }
@@ -44,12 +62,11 @@ export class SeedField {
   /** cloud-init accepts a single value, or words separated by spaces, in place of a list. */
   items(): readonly SeedField[] {
     const values = typeof this.value === "string" ? this.value.trim().split(/\s+/) : [this.value ?? []].flat();
-    return this.limit(values).map((value, index) => new SeedField(value, this.warnings, `${this.path}[${index}]`));
+    return this.limit(values).map((value, index) => this.createChild(index, value, `${this.path}[${index}]`));
   }
 
   private limit<T>(entries: readonly T[]): readonly T[] {
-    if (entries.length > MAX_ENTRIES)
-      this.warnings.push(`only the first ${MAX_ENTRIES} entries of ${this.path} are used`);
+    if (entries.length > MAX_ENTRIES) this.warn(`only the first ${MAX_ENTRIES} entries of ${this.path} are used`);
     return entries.slice(0, MAX_ENTRIES);
   }
 
@@ -72,16 +89,16 @@ export class SeedField {
   }
 
   refuse(reason = "invalid value"): never {
-    throw new UnusableEntry(`${this.path}: ${reason}`);
+    throw new UnusableEntry(withLineNumber(this.line, `${this.path}: ${reason}`));
   }
 
   ignore(reason = "it is not supported"): void {
-    if (this.value !== undefined) this.warnings.push(`${this.path || "the file"} is skipped: ${reason}`);
+    if (this.value !== undefined) this.warn(`${this.path || "the file"} is skipped: ${reason}`);
   }
 
   /** Reads an interface or a route. Returns nothing, with one warning, if an essential value is invalid. */
   entry<T>(read: (field: SeedField) => T): readonly T[] {
-    const count = this.warnings.length;
+    const count = this.file.warnings.length;
     try {
       this.essential(mapSchema.optional());
       const value = read(this);
@@ -89,7 +106,7 @@ export class SeedField {
       return [value];
     } catch (error) {
       if (!(error instanceof UnusableEntry)) throw error;
-      this.warnings.splice(count, Infinity, `${error.message}, so ${this.path} is skipped`);
+      this.file.warnings.splice(count, Infinity, `${error.message}, so ${this.path} is skipped`);
       return [];
     } finally {
       // An enclosing map must not report these keys again.

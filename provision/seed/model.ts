@@ -9,6 +9,8 @@ export interface SeedRoute {
 }
 
 export interface SeedInterface {
+  /** The line at which its entry begins. */
+  readonly line?: number | undefined;
   /** A MAC address, or a name that may have wildcards. */
   readonly match: string;
   readonly addresses: readonly string[];
@@ -34,3 +36,6 @@ export interface SeedInterfaces {
 
 export const getsAddress = ({ addresses, dhcp4, dhcp6, acceptsRouterAdvertisements }: SeedInterface): boolean =>
   addresses.length > 0 || dhcp4 || dhcp6 || acceptsRouterAdvertisements === true;
+
+export const withLineNumber = (line: number | undefined, message: string): string =>
+  line === undefined ? message : `line ${line}: ${message}`;

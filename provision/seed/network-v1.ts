@@ -49,6 +49,7 @@ function readInterface(field: SeedField): NamedInterface {
   const findMtu = (family: 4 | 6) => subnets.find((subnet) => subnet.family === family && subnet.mtu)?.mtu;
   const linkMtu = field.at("mtu").optional(mtu);
   return {
+    line: field.line,
     name: field.at("name").value,
     match: field.at("mac_address").essential(mac.optional()) ?? field.at("name").essential(name),
     addresses: subnets.flatMap(({ address }) => address ?? []),

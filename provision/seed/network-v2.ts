@@ -35,6 +35,7 @@ const acceptRenderer = (field: SeedField): void => void field.at("renderer");
 function readInterface(field: SeedField, id: string): SeedInterface {
   acceptRenderer(field);
   const link: SeedInterface = {
+    line: field.line,
     match: readMatch(field, id),
     ...readAddressing(field),
     dhcpMetrics: {

@@ -199,6 +199,34 @@ test.each([
   expect(warnings).toEqual([expect.stringContaining(warning)]);
 });
 
+test("each warning begins with its line, also for a merged key, a list item and a missing field", () => {
+  const text = `network:
+  version: 2
+  ethernets:
+    eth7: &common
+      dhcp4: true
+      wakeonlan: true
+    ens18:
+      <<: *common
+      nameservers:
+        addresses:
+          - 192.0.2.53
+          - dns.example.net
+      routes:
+        - via: 192.0.2.1
+    ens19: {addresses: ['fd00::7/64']}`;
+  const warnings: string[] = [];
+  render(text, NICS, LINES, warnings);
+  expect(warnings.map((warning) => warning.split(" ", 3).join(" "))).toEqual([
+    "line 6: ethernets.eth7.wakeonlan",
+    "line 14: ethernets.ens18.routes[0]:",
+    "line 12: ethernets.ens18.nameservers.addresses[1]",
+    "line 6: ethernets.ens18.wakeonlan",
+    "line 4: an",
+    "line 15: ens19",
+  ]);
+});
+
 test("no value of a field causes an exception", () => {
   const keys = fc.constantFrom(
     "address",

@@ -16,7 +16,7 @@ import {
 } from "../../render/network.ts";
 import { isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
 import { linkMatchesId } from "../network/parse.ts";
-import { getsAddress, type SeedInterface } from "./model.ts";
+import { getsAddress, type SeedInterface, withLineNumber } from "./model.ts";
 import { planSeedMetrics, type SeedMetrics } from "./route-metrics.ts";
 
 /** networkd uses the first file that matches, and this prefix sorts after the document's files and before DHCP (80-). */
@@ -26,6 +26,11 @@ export const SEED_LINK_FILE_PREFIX = "60-corium-seed-";
 export const isUplinkFileName = (name: string): boolean =>
   [NETWORKD_FILE_PREFIX, CONSOLE_LINK_FILE_PREFIX, SEED_LINK_FILE_PREFIX].some((prefix) => name.startsWith(prefix));
 
+interface EntryProblem {
+  readonly line: number | undefined;
+  readonly message: string;
+}
+
 /** Adds each entry that is skipped to `warnings`, and fails if that leaves none of the seed's addresses. */
 export function renderSeedLinkFiles(
   interfaces: readonly SeedInterface[],
@@ -33,15 +38,18 @@ export function renderSeedLinkFiles(
   warnings: string[] = [],
 ): Result<readonly RenderedFile[], string> {
   const nics = links.filter(isPhysicalNic);
-  const problems: string[] = [];
+  const problems: EntryProblem[] = [];
   const entryByNic = matchEntries(interfaces, nics, problems);
   const used = [...new Set(entryByNic.values())];
   if (!used.some(getsAddress)) {
-    if (interfaces.some(getsAddress)) return err(problems[0] ?? "");
+    if (interfaces.some(getsAddress)) return err(withLineNumber(problems[0]?.line, problems[0]?.message ?? ""));
     const keepsDhcp = nics.some((nic) => nic.hasCarrier && !entryByNic.has(nic));
     if (used.length > 0 && !keepsDhcp) return err("it leaves every connected interface without an address");
   }
-  warnings.push(...problems.map((problem) => `an entry is skipped: ${problem}`), ...used.flatMap(lintInterface));
+  warnings.push(
+    ...problems.map(({ line, message }) => withLineNumber(line, `an entry is skipped: ${message}`)),
+    ...used.flatMap((entry) => lintInterface(entry).map((message) => withLineNumber(entry.line, message))),
+  );
   const metrics = { 4: planSeedMetrics(interfaces, 4), 6: planSeedMetrics(interfaces, 6) };
   return ok(
     [...entryByNic].flatMap(([nic, entry]) =>
@@ -54,25 +62,29 @@ export function renderSeedLinkFiles(
 function matchEntries(
   interfaces: readonly SeedInterface[],
   nics: readonly NetworkLink[],
-  problems: string[],
+  problems: EntryProblem[],
 ): ReadonlyMap<NetworkLink, SeedInterface> {
   const rank = (entry: SeedInterface): number => (getsAddress(entry) ? 0 : 2) + Number(/[*?[]/.test(entry.match));
   // A seed for another image calls the only interface eth0 or ens3, whatever its name is here.
   const isOnlyChoice = interfaces.filter(getsAddress).length === 1 && nics.length === 1;
   const entryByNic = new Map<NetworkLink, SeedInterface>();
   for (const entry of interfaces.toSorted((a, b) => rank(a) - rank(b))) {
-    const { match } = entry;
+    const { match, line } = entry;
     const matchesAny = isOnlyChoice && getsAddress(entry) && !isMacAddress(match) && match !== "lo";
     const matching = nics.filter((nic) => matchesAny || linkMatchesId(nic, match) || matchesGlob(nic.name, match));
     if (matching.length === 0 || (matching.length > 1 && entry.addresses.length > 0)) {
       const available = nics.map(({ name, mac }) => `${name} (${mac})`).join(", ");
-      problems.push(`${match} must match exactly one of the interfaces ${available}`);
+      problems.push({ line, message: `${match} must match exactly one of the interfaces ${available}` });
       continue;
     }
     for (const nic of matching) {
       const first = entryByNic.get(nic);
       if (first === undefined) entryByNic.set(nic, entry);
-      else problems.push(`two entries match the interface ${nic.name}, which uses ${first.match} and not ${match}`);
+      else
+        problems.push({
+          line,
+          message: `two entries match the interface ${nic.name}, which uses ${first.match} and not ${match}`,
+        });
     }
   }
   return entryByNic;
