@@ -46,7 +46,7 @@ export type NetworkdSetting = readonly [section: string, key: string, value: str
 
 /** A link with the settings that only a seed or the console can give it. */
 export interface NetworkdLink extends Omit<NetworkLinkSpec, "routes"> {
-  readonly routes: (NetworkLinkSpec["routes"][number] & { readonly isOnLink?: boolean | undefined })[];
+  readonly routes: readonly (NetworkLinkSpec["routes"][number] & { readonly isOnLink?: boolean | undefined })[];
   /** Completes the comment "Written by corium" at the top of the link's files. */
   readonly origin?: string;
   /** These belong to the link, so the document's dns.servers replace them as they do those from DHCP. */
