@@ -4,7 +4,7 @@ import { ok } from "../../../lib/core/result.ts";
 import type { Operation } from "../../../api/records.ts";
 import { cachedNode, healthyNode } from "../../../test/support/ui-status.ts";
 import type { StyledLine } from "../model.ts";
-import type { NodePollResult, ObservedOperation } from "./snapshot.ts";
+import type { CachedNodeStatus, NodePollResult, ObservedOperation } from "./snapshot.ts";
 import { buildUiOverview } from "./overview.ts";
 
 function watching(more: Partial<Operation>, confirmation?: ObservedOperation["confirmation"]): Partial<NodePollResult> {
