@@ -1,4 +1,5 @@
 /** What a seed's network-config says about an interface, in either version of the format. */
+import type { NetworkdSetting } from "../../render/network.ts";
 
 export interface SeedRoute {
   readonly to: string;
@@ -7,10 +8,9 @@ export interface SeedRoute {
   readonly isOnLink?: boolean | undefined;
 }
 
-/** A line of a networkd file. One without a value is left as it is. */
-export type NetworkdSetting = readonly [section: string, key: string, value: string | number | boolean | undefined];
-
 export interface SeedInterface {
+  /** The line at which its entry begins. */
+  readonly line?: number | undefined;
   /** A MAC address, or a name that may have wildcards. */
   readonly match: string;
   readonly addresses: readonly string[];
@@ -36,3 +36,6 @@ export interface SeedInterfaces {
 
 export const getsAddress = ({ addresses, dhcp4, dhcp6, acceptsRouterAdvertisements }: SeedInterface): boolean =>
   addresses.length > 0 || dhcp4 || dhcp6 || acceptsRouterAdvertisements === true;
+
+export const withLineNumber = (line: number | undefined, message: string): string =>
+  line === undefined ? message : `line ${line}: ${message}`;
