@@ -52,7 +52,7 @@ export async function adoptBaseline(
   // Expiry dates are ignored: the document describes what already runs, even if something in it has expired since.
   const { findings, document } = dependencies.parse(request.text, NOW_MS_FOR_APPLIED_DOCUMENT);
   if (document === undefined) {
-    return applyRefusal(400, "invalid-document", "the document is invalid, so nothing was recorded; see problems", {
+    return applyRefusal(400, "invalid-document", "the document is invalid, so nothing was recorded", {
       problems: findings,
     });
   }

@@ -63,6 +63,6 @@ export async function checkLinkChanges(
   ];
   if (problems.length === 0) problems.push(...lintVrrpInterfaceChange({ running, proposal, vrrpInterface, network }));
   if (problems.length === 0) return undefined;
-  const error = `these ${hasNewLinks ? "links" : hasNewAddresses ? "addresses" : "settings of the virtual IP"} are invalid for this node, so nothing was changed; see problems`;
+  const error = `these ${hasNewLinks ? "links" : hasNewAddresses ? "addresses" : "settings of the virtual IP"} are invalid for this node, so nothing was changed`;
   return applyRefusal(400, "invalid-document", error, { problems });
 }

@@ -75,13 +75,13 @@ function parseDocuments({ host, state, parse }: ApplyDependencies, request: Appl
   const running = recorded.document;
   if (running === undefined) {
     const error =
-      "the node's running document is invalid for this release, so the change cannot be compared with it; see problems; boot the release that accepted the document, and apply one that is valid for both releases";
+      "the node's running document is invalid for this release, so the change cannot be compared with it; boot the release that accepted the document, and apply one that is valid for both releases";
     return applyRefusal(503, "baseline-unreadable", error, { problems: recorded.findings });
   }
   const nowMs = host.clock.nowMs();
   const { findings, document: proposal } = parseProposedDocument(parse, request.text, { running, nowMs });
   if (proposal === undefined) {
-    return applyRefusal(400, "invalid-document", "the document is invalid, so nothing was changed; see problems", {
+    return applyRefusal(400, "invalid-document", "the document is invalid, so nothing was changed", {
       problems: findings,
     });
   }
@@ -152,7 +152,7 @@ async function checkLiveNode({ host }: ApplyDependencies, request: ParsedApply, 
   if (refusal !== undefined) return refusal;
   const problems = await lintNewOverlayPeers(host, running, proposal, request.isDryRun);
   if (problems.length > 0) {
-    const error = "these WireGuard peers would make the node unreachable, so nothing was changed; see problems";
+    const error = "these WireGuard peers would make the node unreachable, so nothing was changed";
     return applyRefusal(400, "invalid-document", error, { problems });
   }
   const tunnels = await checkTunnelChanges(host, mode.changes?.tunnels ?? [], request);

@@ -55,7 +55,7 @@ export async function previewDiskAddition(
     nowMs: host.clock.nowMs(),
   });
   if (proposal === undefined) {
-    const error = "the document is invalid, and nothing was changed; see problems";
+    const error = "the document is invalid, and nothing was changed";
     return applyRefusal(400, "invalid-document", error, { problems: findings });
   }
   const added = selectAddedStorage(running, proposal);
@@ -82,7 +82,7 @@ export async function previewDiskAddition(
   });
   if (!plan.ok) return applyRefusal(503, plan.error.code, `nothing was changed: ${formatError(plan.error)}`);
   if (hasErrors(plan.value.findings)) {
-    const error = "the storage cannot be added, and nothing was changed; see problems";
+    const error = "the storage cannot be added, and nothing was changed";
     return applyRefusal(409, "refused", error, { problems: plan.value.findings });
   }
   return { kind: "planned", request, baseline, added, plan: plan.value };

@@ -204,7 +204,7 @@ const isOnlySecrets = ({ secrets = {}, ...others }: ApplyConfigRequest): boolean
   Object.keys(secrets).length > 0 && Object.keys(others).length === 0;
 
 const invalidDocumentProblem = (problems: readonly Finding[]): ErrorResponse =>
-  problem(400, "the document is invalid, and nothing was changed; see problems", {
+  problem(400, "the document is invalid, and nothing was changed", {
     reason: "invalid-document",
     problems,
   });

@@ -69,7 +69,7 @@ async function handleReplaceDisk({
     });
   const { findings, steps } = planned.value;
   if (hasErrors(findings))
-    return problem(409, "the disk cannot be replaced, and nothing was changed; see problems", {
+    return problem(409, "the disk cannot be replaced, and nothing was changed", {
       reason: "refused",
       problems: findings,
     });

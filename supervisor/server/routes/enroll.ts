@@ -301,7 +301,7 @@ function checkSentDocument(
   const { findings, document } = services.config.parse(body.document);
   if (document === undefined || hasErrors(findings)) {
     return err(
-      problem(400, "the document is invalid, and nothing was changed; see problems", {
+      problem(400, "the document is invalid, and nothing was changed", {
         reason: "invalid-document",
         problems: findings,
       }),

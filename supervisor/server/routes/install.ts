@@ -96,7 +96,7 @@ async function handleInstall({
   if (!checked.ok) return problem(503, formatErrorForResponse(checked.error), { reason: checked.error.code });
   const { findings, installedDisksToErase } = checked.value;
   if (hasErrors(findings)) {
-    return problem(409, "this machine cannot be installed as requested, and nothing was changed; see problems", {
+    return problem(409, "this machine cannot be installed as requested, and nothing was changed", {
       reason: "refused",
       problems: findings,
     });
@@ -106,7 +106,7 @@ async function handleInstall({
   if (!text.ok) return problem(409, formatErrorForResponse(text.error), { reason: text.error.code });
   const composed = services.config.parse(text.value);
   if (composed.document === undefined) {
-    return problem(409, "the existing document is invalid with this install block; see problems", {
+    return problem(409, "the existing document is invalid with this install block", {
       reason: "invalid-document",
       problems: composed.findings,
     });
