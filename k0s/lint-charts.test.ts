@@ -26,7 +26,7 @@ test.each([
   ["oci://r.example:5000/a:latest", undefined, 'helm refuses "latest"'],
   ["oci://r.example/a:1.2.3", "1.2.4", "differs from the chart's tag 1.2.3"],
   ["oci://r.example/a:1.2.3", undefined, "to the same chart again"],
-  ["oci://r.example/a", "^1.2", "fails to look up a chart's versions"],
+  ["oci://r.example/a", "^1.2", "never install or upgrade this add-on: it fails to look up a chart's versions"],
   [BY_DIGEST, "1.2.3", "fails to look up a chart's digest"],
 ])("says what Helm does with %s at version %p", (chart, version, message) => {
   const document = makeDocument({ addons: [{ ...addon, chart, ...(version && { version }) }] });

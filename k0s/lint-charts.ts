@@ -114,7 +114,7 @@ function findUndeclaredRegistry(
   const isDeclared = [repositories].flat().some((each) => [url, `${url}/`].includes(String(valueAt(each, ["url"]))));
   if (!needsLookup || isDeclared) return undefined;
   return {
-    message: `k0s fails to look up a chart's ${oci.digest === undefined ? "versions" : "digest"} in a registry that is not declared as a repository`,
+    message: `k0s will never install or upgrade this add-on: it fails to look up a chart's ${oci.digest === undefined ? "versions" : "digest"} in a registry that is not declared as a repository`,
     hint: oci.digest === undefined ? FULL_VERSION_HINT : `add repository: { name: NAME, url: ${url} } to the add-on`,
   };
 }

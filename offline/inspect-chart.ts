@@ -36,18 +36,25 @@ const INCOMPLETE = "is not a complete Helm chart";
 const refuse = (reason: string, hint = "create it with `helm pull` or `helm package`"): Result<never, ChartFault> =>
   err({ reason, hint });
 
+const refuseMetadata = (problem: string): Result<never, ChartFault> =>
+  refuse(`has an invalid Chart.yaml: ${problem}`, "correct it, and run `helm package` again");
+
 export async function inspectChart(bytes: Uint8Array): Promise<Result<ChartMetadata, ChartFault>> {
   const contents = await readContents(bytes).catch(() => refuse(INCOMPLETE));
   if (!contents.ok) return contents;
   const { metadataFiles, subcharts } = contents.value;
   const chart = parseMetadata(metadataFiles.get("Chart.yaml"));
-  if (!chart.ok) return refuse(`has an invalid Chart.yaml: ${chart.error}`, "correct it, and run `helm package` again");
-  const [version = "", kubeVersion, type] = ["version", "kubeVersion", "type"]
+  if (!chart.ok) return refuseMetadata(chart.error);
+  const [name = "", version = "", kubeVersion, type = ""] = ["name", "version", "kubeVersion", "type"]
     .map((key) => getValueAtPath(chart.value, [key]))
     .map((value) => (typeof value === "string" ? value : undefined));
   if (!/^[\w.+-]+$/.test(version)) return refuse(INCOMPLETE);
   if (type === "library")
     return refuse("is a library chart, which Helm cannot install", "use an application chart that depends on it");
+  if (type !== "" && type !== "application")
+    return refuseMetadata(`type must be application, got ${quoteUserText(type)}`);
+  if (name === "") return refuseMetadata("name is missing");
+  if (/^\.\.?$|\//.test(name)) return refuseMetadata(`name must not be a path, got ${quoteUserText(name)}`);
   const dependencies = [parseMetadata(metadataFiles.get("requirements.yaml")), chart]
     .map((file) => (file.ok ? getValueAtPath(file.value, ["dependencies"]) : undefined))
     .find((listed) => listed !== undefined);
