@@ -29,6 +29,12 @@ export const addressMessages = {
       "an IPv6 entry is used only with dual stack",
       "remove it, or enable spec.network.dualStack in k0s.patch",
     ),
+  inClusterRange: (entry: string, name: string, range: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `the node's address ${entry} is inside ${name} ${range}`,
+      "use an address outside that range, or choose another range for the cluster",
+    ),
   withOverlay: (): ValidationProblem =>
     problem(
       "conflict",

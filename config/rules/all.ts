@@ -22,7 +22,7 @@ import { checkNodeAddresses, checkNodeLabels, checkNodeTaints } from "./node.ts"
 import { checkUnimplementedFields } from "./not-implemented.ts";
 import { validateProxyConfig, validateRegistriesConfig, validateUpsConfig } from "./outbound.ts";
 import { validateRaidConfig } from "./raid.ts";
-import { checkIpRangeOverlaps, validateVipOutsideRanges } from "./ranges.ts";
+import { checkIpRangeOverlaps, validateVipOutsideRanges, checkNodeAddressesOutsideRanges } from "./ranges.ts";
 import { requireNodeRoleIfApiDisabled } from "./role.ts";
 import { type ValidationRule, checkUniqueNames } from "./rule.ts";
 import { checkUnfilledSecrets } from "./secrets.ts";
@@ -56,6 +56,7 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   checkNodeLabels,
   checkNodeTaints,
   checkNodeAddresses,
+  checkNodeAddressesOutsideRanges,
   checkHostSettings,
   validateAddonsConfig,
   validateHelmRepositories,

@@ -1,10 +1,12 @@
-import { describe } from "bun:test";
+import { describe, expect, test } from "bun:test";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../load.ts";
 import { SAMPLE_WIREGUARD_KEY, testRuleCases } from "../../test/support/rule-cases.ts";
 
 const overlay = (address: string): string =>
   `wireguard: [{name: wg0, address: ${address}, generateKey: true, peers: [{publicKey: ${SAMPLE_WIREGUARD_KEY}, allowedIPs: [192.0.2.7/32]}]}]\n`;
 const ha = (address: string): string =>
   `cluster: {endpoint: a.example}\nha: {enabled: true, virtualIP: ${address}, authPass: abc}\n`;
+const withAddresses = (entries: string): string => `role: single\nnode: {addresses: [${entries}]}\n`;
 
 describe("network ranges", () =>
   testRuleCases([
@@ -41,6 +43,17 @@ describe("network ranges", () =>
     ],
     ["refuses the virtual IP in the pod range", `role: controller\n${ha("10.244.0.9/24")}`, "conflict ha.virtualIP"],
     ["compares only the virtual IP, not its subnet", `role: controller\n${ha("10.1.0.9/8")}`],
+    ["refuses a node address in the pod range", withAddresses("10.244.0.11"), "conflict node.addresses[0]"],
+    [
+      "refuses a node subnet in the service range",
+      withAddresses("192.0.2.0/24, 10.96.1.0/24"),
+      "conflict node.addresses[1]",
+    ],
+    ["accepts a node subnet that contains the pod range", withAddresses("10.244.0.0/14")],
     ["refuses a range with host bits set", "role: single\nnetwork: {podCIDR: 10.1.0.1/16}\n", "value network.podCIDR"],
     ["refuses an IPv6 pod range", "role: single\nnetwork: {podCIDR: 'fd00::/48'}\n", "value network.podCIDR"],
   ]));
+
+test("an applied document with a node address in the pod range still opens", () => {
+  expect(parseDocument(withAddresses("10.244.0.11"), { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).findings).toEqual([]);
+});

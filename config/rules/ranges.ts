@@ -1,3 +1,4 @@
+import { addressMessages } from "../messages/addresses.ts";
 import { POD_NETWORK_DEFAULTS } from "../schema/cluster.ts";
 import { cidrContains, isLinkLocal, cidrsOverlap, parseCidr, type Cidr } from "../ip.ts";
 import { ipRangeLabelsForMessages, crossFieldValidationMessages } from "../messages/rules.ts";
@@ -45,6 +46,19 @@ export function validateVipOutsideRanges(context: ValidationRuleContext): void {
       context.later(overlayPath, path),
       crossFieldValidationMessages.overlayIsVirtual(text.split("/")[0] ?? text, overlay),
     );
+  }
+}
+
+/** A subnet that merely contains a cluster range is accepted, because the node's address may be in another part of it. */
+export function checkNodeAddressesOutsideRanges(context: ValidationRuleContext): void {
+  if (context.isRunning) return;
+  for (const [index, entry] of definedEntriesWithIndex(context.draft.node?.addresses)) {
+    const own = parseCidr(entry.includes("/") ? entry : `${entry}/32`);
+    if (own === undefined) continue;
+    for (const { name, text, cidr } of clusterRanges(context)) {
+      if (cidrContains(cidr, own.ip) && own.prefix >= cidr.prefix)
+        context.report(["node", "addresses", index], addressMessages.inClusterRange(entry, name, text));
+    }
   }
 }
 
