@@ -26,6 +26,7 @@ describe("findings", () => {
     ["a document field at the top", `install: {}\n${PAIR}`, ["1 unknown-key install"]],
     ["no address or MAC", "machines:\n  - { name: a, role: single }\n", ["2 missing machines[0]"]],
     ["a duplicate name", PAIR + machine("w1", "worker", 22), ["4 conflict machines[2].name"]],
+    ["a worker with the first controller's name", PAIR + machine("c1", "worker", 22), ["4 conflict machines[2].name"]],
     [
       "a duplicate address",
       `${PAIR}  - { name: b, role: worker, address: "192.0.2.21:7443" }\n`,

@@ -5,6 +5,7 @@ import { collectSecretValues, maskKnownSecrets } from "../known-secrets.ts";
 import { type LimitedFindings, limitFindings } from "../limit-findings.ts";
 import { locateProblem, parseDocument } from "../load.ts";
 import { clusterFileHints, clusterFileMessages } from "../messages/cluster-file.ts";
+import { isControllerMachine } from "./model.ts";
 import { isMacAddress, normalizeInterfaceMatch } from "../names.ts";
 import { addPasteArtifactHints } from "../paste-artifacts.ts";
 import { type DocumentFieldPath, formatDocumentPath, getValueAtPath } from "../path.ts";
@@ -181,7 +182,7 @@ function checkMachines(
     const meshValues = mesh && { settings: mesh, address: mesh.network, peers: [] };
     const written = writeTree(
       completeDocument(withHubTunnel(machine, outline.hub), {
-        isFounder: machine.name === founder,
+        isFounder: machine.name === founder && isControllerMachine(machine),
         unicastPeers: [],
         memberAddresses: [PLACEHOLDER_MEMBER],
         mesh: meshValues,
