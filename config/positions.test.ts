@@ -85,6 +85,11 @@ wireguard:
     expect(positions("#cloud-config\ncorium:\n  node: {nam: a}\n")).toEqual(["3:10 node.nam"]);
   });
 
+  test("is that of the first byte that is not UTF-8", () => {
+    const { findings } = parseDocument(Buffer.from("role: single\r\nnode: {name: café}\n", "latin1"), { nowMs: 0 });
+    expect(findings).toMatchObject([{ line: 2, column: 17, message: "the document is not UTF-8 text" }]);
+  });
+
   test("determines the order in which all findings are reported", () => {
     const text =
       "role: boss\ncluster: {name: A, nme: b}\nstorage: {type: ext4}\nupgrades: {automatic: always}\nfoo: 1\n";

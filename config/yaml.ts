@@ -4,6 +4,7 @@
  */
 import { isAlias, isMap, isPair, isScalar, isSeq, LineCounter } from "yaml";
 import type { Alias, Document as YamlDocument, Node, YAMLMap } from "yaml";
+import { isValidUtf8 } from "../lib/core/text.ts";
 import {
   measureIndentation,
   parseYamlStream,
@@ -97,25 +98,23 @@ export function decodeYamlDocument(source: string | Uint8Array, rootKeys: readon
 function readText(source: string | Uint8Array, lines: LineCounter): string {
   const size = typeof source === "string" ? Buffer.byteLength(source) : source.byteLength;
   if (size > MAX_DOCUMENT_BYTES) throw new FatalDecodeError(yamlErrorMessages.tooLarge());
-  let text: string;
-  try {
-    text = typeof source === "string" ? source : new TextDecoder("utf-8", { fatal: true }).decode(source);
-  } catch {
-    throw new FatalDecodeError(yamlErrorMessages.notUtf8());
-  }
-  if (text.includes("\ufffd\ufffd")) throw new FatalDecodeError(yamlErrorMessages.notUtf8());
+  const text = typeof source === "string" ? source : new TextDecoder().decode(source);
   const plain = text.replace(/^\ufeff/, "").replace(/\r\n?/g, "\n");
+  const locate = (problem: ValidationProblem, offset: number): FatalDecodeError => {
+    lines.addNewLine(0);
+    for (let at = plain.indexOf("\n"); at >= 0; at = plain.indexOf("\n", at + 1)) lines.addNewLine(at + 1);
+    return new FatalDecodeError(problem, offset);
+  };
+  // The decoder has replaced each invalid byte with U+FFFD.
+  if (text.includes("\ufffd\ufffd") || (typeof source !== "string" && !isValidUtf8(source)))
+    throw locate(yamlErrorMessages.notUtf8(), plain.indexOf("\ufffd"));
   const nul = plain.indexOf("\0");
   // Many NUL bytes indicate UTF-16, which has one next to every ASCII character.
   if (nul >= 0 && plain.split("\0", 1001).length > Math.min(1000, plain.length / 4))
     throw new FatalDecodeError(yamlErrorMessages.notUtf8());
   const loneSurrogateAt = plain.isWellFormed() ? -1 : plain.search(LONE_SURROGATE);
   if (nul < 0 && loneSurrogateAt < 0) return plain;
-  lines.addNewLine(0);
-  for (let at = plain.indexOf("\n"); at >= 0; at = plain.indexOf("\n", at + 1)) lines.addNewLine(at + 1);
-  throw nul < 0
-    ? new FatalDecodeError(yamlErrorMessages.halfCharacter(), loneSurrogateAt)
-    : new FatalDecodeError(yamlErrorMessages.nul(), nul);
+  throw nul < 0 ? locate(yamlErrorMessages.halfCharacter(), loneSurrogateAt) : locate(yamlErrorMessages.nul(), nul);
 }
 
 /** A lone surrogate can only arrive in a JSON request, and cannot be stored in a UTF-8 file. */

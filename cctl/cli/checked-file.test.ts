@@ -22,3 +22,14 @@ test.each(["/user-data", "-"])("commands check and send the document inside the 
 test("the offline commands read the same input", async () => {
   expect((await loadAndCheckDocument("-", withStdin(gzipSync(text)))).document?.role).toBe("single");
 });
+
+test("refuses a value in Latin-1, which would reach the node garbled", async () => {
+  const result = await read("/user-data", Buffer.from("role: single\nname: a#café\n", "latin1"));
+  expect(JSON.stringify(result)).toMatch(/user-data:2.* not UTF-8 text/);
+});
+
+test.each([
+  ["comments in Latin-1", Buffer.from("# café\nrole: single # café\n", "latin1")],
+  ["a replacement character in UTF-8", Buffer.from("name: caf\ufffd\n")],
+  ["a replacement character in UTF-16", Buffer.from("\ufeffname: caf\ufffd\n", "utf16le")],
+])("accepts %s", async (_, bytes) => expect((await read("/user-data", bytes)).ok).toBe(true));

@@ -1,11 +1,12 @@
 /** Reads a document or a cluster file for a command, and reports what validation finds in it. */
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
+import { yamlErrorMessages } from "../../config/messages/decode.ts";
 import { unwrapUserData } from "../../config/user-data.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { readBinaryStdin } from "../../lib/files/read-stdin.ts";
 import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { decodeUserText } from "../../lib/core/text.ts";
+import { decodeUserText, detectTextEncoding, isValidUtf8 } from "../../lib/core/text.ts";
 import { MAX_USER_TEXT_BYTES } from "../store/user-text.ts";
 import type { CctlContext } from "./context.ts";
 
@@ -22,6 +23,8 @@ interface FileCheck<T> {
 
 /** Matches a field whose value was hidden for display. The placeholder ends with the field's own name. */
 const HIDDEN_VALUE = /\b(\w{1,40})"?: ?[^\s,]{0,2048}?<secret:([^>\s]{1,300}\.\1)>/;
+/** Matches a line in which the decoder has replaced a byte outside a comment. */
+const GARBLED_VALUE = /^(?:(?!(?:^|\s)#).)*\ufffd/;
 
 /** Reads a file (`-` for standard input) and checks it. Warnings are printed, and errors are returned. */
 export async function readCheckedFile<T>(
@@ -43,6 +46,9 @@ export async function readCheckedFile<T>(
   const plain = unwrapUserData(read.value);
   if (!plain.ok) return refuse([{ severity: "error", path: "", ...plain.error, file }]);
   const text = decodeUserText(plain.value);
+  const garbled = text.split("\n").findIndex((line) => GARBLED_VALUE.test(line));
+  if (garbled >= 0 && detectTextEncoding(plain.value) === "utf-8" && !isValidUtf8(plain.value))
+    return refuse([{ severity: "error", path: "", ...yamlErrorMessages.notUtf8(), file, line: garbled + 1 }]);
   const hidden = text.split("\n").flatMap((line, at) => {
     const field = line.includes("<secret:") && !/^\s*#/.test(line) ? HIDDEN_VALUE.exec(line)?.[2] : undefined;
     return field === undefined ? [] : `${file}:${at + 1}: ${field}`;

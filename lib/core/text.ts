@@ -10,6 +10,15 @@ export function detectTextEncoding(bytes: Uint8Array): "utf-8" | "utf-16le" | "u
   return hasNulsOnlyAt(1) ? "utf-16le" : hasNulsOnlyAt(0) ? "utf-16be" : "utf-8";
 }
 
+export function isValidUtf8(bytes: Uint8Array): boolean {
+  try {
+    new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 /** Decodes UTF-8 or UTF-16 and drops the byte order mark. Invalid bytes become U+FFFD. */
 export const decodeUserText = (bytes: Uint8Array): string =>
   // The cast is needed because Bun's types list only some of the encodings that it supports.
