@@ -163,6 +163,7 @@ describe("a hint does not lead to the next error", () => {
     ["upgrades: {maxDownloadRate: 2000}", "use bits per second"],
   ])("%s is not told to add quotes", (block, hint) => {
     expect(formattedFindings(`role: single\n${block}`)).toContain(`hint: ${hint}`);
+    expect(formattedFindings(`role: single\n${block}`)).not.toContain("expected a string");
   });
 
   test.each([

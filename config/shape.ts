@@ -160,7 +160,10 @@ function describeWrongType(context: Context, path: DocumentFieldPath, value: unk
     const hint = typeof path.at(-1) === "number" ? valueTypeHints.listEntryFields : valueTypeHints.indentFields;
     return yamlErrorMessages.wrongType(valueTypeNames.map, got, hint(firstField));
   }
-  return yamlErrorMessages.wrongType(expectedTypeName(shape), got, hintFor(shape, value, place, isSecret));
+  const wrongType = yamlErrorMessages.wrongType(expectedTypeName(shape), got, hintFor(shape, value, place, isSecret));
+  const unquotable =
+    shape.kind === "text" && !isSecret ? findProblemBeyondQuotes(shape.schema, value, place) : undefined;
+  return { ...wrongType, ...(unquotable && { ...unquotable, code: wrongType.code }) };
 }
 
 function expectedTypeName(shape: SchemaShape): string {
@@ -192,7 +195,7 @@ function hintFor(
     case "number":
       return numberHint(value, place);
     case "text":
-      return textHint(shape.schema, value, place, isSecret);
+      return textHint(value, place, isSecret);
     case "list":
       if (typeof value === "object" && value !== null) return valueTypeHints.listEntries;
       return value === null ? undefined : valueTypeHints.list;
@@ -225,27 +228,31 @@ function numberHint(value: unknown, place: YamlValueLocation | undefined): strin
 }
 
 /**
- * Suggests quoting a number or boolean, or gives the field's own hint if quotes would not be enough, as with `minSize:
- * 500`. A map in place of a string usually comes from an unquoted colon, as in the comment of an SSH key.
+ * Suggests quoting a number or boolean. A map in place of a string usually comes from an unquoted colon, as in the
+ * comment of an SSH key.
  */
-function textHint(
-  schema: z.ZodString,
-  value: unknown,
-  place: YamlValueLocation | undefined,
-  isSecret: boolean,
-): string | undefined {
+function textHint(value: unknown, place: YamlValueLocation | undefined, isSecret: boolean): string | undefined {
   if (typeof value === "object" && value !== null && !Array.isArray(value)) {
     const { length } = Object.keys(value);
     return length === 0 ? undefined : length === 1 ? valueTypeHints.colonInText : valueTypeHints.blockText;
   }
   if (typeof value !== "number" && typeof value !== "boolean") return undefined;
-  if (isSecret) return valueTypeHints.quote;
+  return isSecret ? valueTypeHints.quote : valueTypeHints.quoteText(place?.source ?? String(value));
+}
+
+/** Returns the field's own problem with a number or boolean that would be refused in quotes too, as in `minSize: 500`. */
+function findProblemBeyondQuotes(
+  schema: z.ZodString,
+  value: unknown,
+  place: YamlValueLocation | undefined,
+): ValidationProblem | undefined {
+  if (typeof value !== "number" && typeof value !== "boolean") return undefined;
   const source = place?.source ?? String(value);
   const [issue] = schema.safeParse(source).error?.issues ?? [];
   const found = issue?.code === "custom" ? (issue.params?.["problem"] as ValidationProblem | undefined) : undefined;
-  if (found === undefined) return valueTypeHints.quoteText(source);
+  if (found === undefined) return undefined;
   const isSeconds = found.message === invalidValueMessages.duration().message && schema.safeParse(`${source}s`).success;
-  return isSeconds ? valueTypeHints.addUnit(`${source}s`) : valueTypeHints.beyondQuotes(found.hint ?? found.message);
+  return isSeconds ? { ...found, hint: valueTypeHints.addUnit(`${source}s`) } : found;
 }
 
 /** Warns about ambiguous notation in number fields. For example, `012` is 12 here but 10 in YAML 1.1. */
