@@ -68,8 +68,10 @@ export async function trialBootRelease(
   const tried = await startAndFollowUpgradeOperation(context, client, request, upgradeUnreachableTimeoutMs(options));
   if (!tried.ok && tried.error.code === "rolled-back") {
     const previous = isSameRelease ? "its previous kernel arguments" : describeRelease(plan.from);
+    // The operation's outcome and the node's reason both begin by saying that it rolled back.
+    const reason = tried.error.message.replace(/^.*? rolled back: (?:rolled back to .*? because )?/, "");
     return fail("rolled-back", `${client.label} rolled back to ${previous}`, {
-      cause: tried.error,
+      cause: { ...tried.error, message: reason },
       hint: `to see the log of the trial boot, run cctl logs ${client.name} --unit corium-trial`,
     });
   }

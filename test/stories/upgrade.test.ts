@@ -88,6 +88,7 @@ test("reports why a node rolled back, and retries that release only with --retry
   expect(result.err).toMatch(
     /\nn1: rebooting into .*\ncctl: n1 rolled back to 1.0.0 \(aaaaaaaa\): .*k0s did not answer\n {2}hint: .* cctl logs n1 --unit corium-trial\n$/,
   );
+  expect(result.err.match(/rolled back/g)).toHaveLength(1);
   expect(JSON.parse(result.out)).toMatchObject([{ outcome: "back", plan: { to: NEW_STORY_RELEASE } }]);
   expect(result.status).toBe(1);
   slots.onTrial = () => undefined;
