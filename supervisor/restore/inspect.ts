@@ -140,6 +140,11 @@ async function inspectInService(
   const { manifest } = backup;
   const document = createCurrentDocumentReader(state)()?.document;
   if (document === undefined) return fail("state", "this release cannot read the node's applied document");
+  if (document.role === "worker") {
+    return fail("restore-unfit", "this node is a worker, and a backup can only be restored onto a controller", {
+      hint: "restore it onto a controller, or onto a new machine; to bring back this worker's volumes, run `cctl volume restore`",
+    });
+  }
   const before = parseBackupDocument(backup);
   const findings = [...lintRestore(document, manifest), ...lintRestoreFixedSettings(before, document)];
   if (hasErrors(findings)) return unfitFailure(findings, "restore the backup onto another machine");

@@ -4,6 +4,7 @@ import { computeClusterId } from "../../../lib/archive/cluster-id.ts";
 import { formatBackupFileName } from "../../../lib/archive/names.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
+import { markBootstrapped } from "../../../test/support/status-fixture.ts";
 import { PARTIAL_BACKUP_UPLOAD_PATH } from "../../restore/datastore/staged.ts";
 import { readClusterDataTimestamps } from "../../../state/restored.ts";
 import { beginOperation } from "../../../state/runner.ts";
@@ -227,6 +228,15 @@ describe("a node in service", () => {
       error: expect.stringContaining(expectedText),
     });
     expect(snapshot()).toBe(before);
+  });
+
+  test("a worker refuses a backup, and does not advise changing its role", async () => {
+    const { api, state } = await createMachine();
+    markBootstrapped(state, "role: worker\njoin: { tokenFrom: { file: /etc/corium/secrets/join-token } }\n");
+    expect((await uploadAndRestoreBackup(api, await createDecryptedBackup())).json).toEqual({
+      reason: "restore-unfit",
+      error: expect.stringMatching(/^this node is a worker.*\n.*restore it onto a controller[^\n]*$/),
+    });
   });
 
   test("refuses a backup of a cluster with the same name if the node's CA is unreadable", async () => {
