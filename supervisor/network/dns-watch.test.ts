@@ -40,6 +40,24 @@ test.each([
   expect<unknown>(state.events.last().map(({ severity }) => severity)).toEqual(events);
 });
 
+test.each([
+  ["no DNS server and a CoreDNS pod", "", "kube-system_coredns-5d7b-x2k4_1", 1],
+  ["no DNS server and no CoreDNS pod", "", "shop_web_1", 0],
+  ["a silent DNS server and a CoreDNS pod", "nameserver 192.0.2.1\n", "kube-system_coredns-5d7b-x2k4_1", 0],
+])("a node with %s reports whether CoreDNS can start", async (_, servers, pod, problems) => {
+  const files = { "/run/systemd/resolve/resolv.conf": servers, [`/var/log/pods/${pod}/main/0.log`]: "" };
+  const watch = createDnsWatcher({
+    host: { ...fakeHost({ files }), probeDns: async () => false },
+    state: createInMemoryState(),
+    emit: () => undefined,
+    memoryPath: "/run/dns",
+    document: () => parseDocument("role: single\n", { nowMs: 0 }).document,
+  });
+  for (let round = 0; round < 3; round += 1) await watch.round();
+  const problem = { name: "dns", message: expect.stringMatching(/^CoreDNS cannot start.* set dns\.servers/) };
+  expect(watch.healthProblems()).toEqual(Array.from({ length: problems }, () => problem));
+});
+
 function createDaemon() {
   const [state, probeDns] = [createInMemoryState(), mock(async () => true)];
   markBootstrapped(state, "role: controller\n");
