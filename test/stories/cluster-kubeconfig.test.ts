@@ -98,3 +98,26 @@ test("logs in with the file's own token, and replaces the file if that is reject
   const { status } = await applyReaching(({ token }) => token?.reveal() !== "revoked");
   expect([status, ...readFiles()]).toEqual([0, issued, own]);
 });
+
+test("contacts no private address if the nodes are reached through forwarded ports, but checks a forwarded server", async () => {
+  const forwarded = createClusterSite();
+  const probed: string[] = [];
+  const probeApiServer: ApiServerProbe = async ({ server }) => (probed.push(server), fail("unreachable", "refused"));
+  const apply = () => forwarded.apply("--yes", { probeApiServer });
+  try {
+    await forwarded.boot("c1", 1);
+    forwarded.write(["c1"]);
+    const warning = expect.stringContaining(`${PATH} was not checked: the nodes are reached through forwarded ports`);
+    expect(await apply()).toMatchObject({ status: 0, err: warning });
+    const written = forwarded.operator.text(PATH) ?? "";
+    expect(await apply()).toMatchObject({ status: 0, err: warning });
+    expect([probed, forwarded.operator.text(PATH)]).toEqual([[], written]);
+
+    const edited = written.replace(ENDPOINT, "https://127.0.0.1:16443");
+    forwarded.operator.put(PATH, edited);
+    expect((await apply()).err).toContain("does not reach the cluster at https://127.0.0.1:16443");
+    expect([...new Set(probed), forwarded.operator.text(PATH)]).toEqual(["https://127.0.0.1:16443", edited]);
+  } finally {
+    await forwarded.close();
+  }
+});

@@ -1,8 +1,9 @@
 /** Leaves a kubeconfig that reaches the cluster, without losing the content of an existing file. */
+import { isBehindForwardedPorts } from "./forwarded.ts";
 import { getVirtualIp, overlayNodeAddress } from "../../../k0s/addresses.ts";
 import type { ApiServerRoute } from "../../../lib/core/api-server-probe.ts";
-import { type AppError, fail } from "../../../lib/core/app-error.ts";
-import { type Result, ok } from "../../../lib/core/result.ts";
+import { type AppError, appError, fail } from "../../../lib/core/app-error.ts";
+import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { EMERGENCY_KEY, describeGrant, formatFallbackWarning } from "../../output/kubeconfig-grants.ts";
@@ -18,6 +19,8 @@ import type { ApplySession } from "../session.ts";
 /** The retries allow for an API server that has just restarted, and for a virtual IP that is moving. */
 const RETRY = { timeoutMs: 30_000, intervalMs: 2_000 };
 const PROBE_TIMEOUT_MS = 10_000;
+
+const NOT_CHECKED = appError("kubeconfig", "the nodes are reached through forwarded ports");
 
 const UNUSABLE_REASONS = {
   expired: "had an expired certificate",
@@ -42,7 +45,7 @@ interface Choice {
 
 /**
  * Keeps an existing file that reaches this cluster. Any other file is copied to FILE.old first. Fails, with the file
- * in place, if it does not reach the API server.
+ * in place, if it does not reach the API server. A server behind forwarded ports is not checked.
  */
 export async function writeKubeconfig(
   session: ApplySession,
@@ -66,13 +69,14 @@ export async function writeKubeconfig(
     login.status === "usable" &&
     login.credentials !== undefined &&
     !bypassesEndpoint(login.route, plan) &&
-    (await createProbe(session, plan, listed.authority)(login)).ok;
+    isSettled(await createProbe(session, plan, listed.authority)(login));
 
   // A file that plainly works needs no new grant, so a run that changes nothing writes nothing to the cluster.
   const own = listed && findOwn(listed.authority);
   if (own !== undefined && (await isWorking(own))) {
     if (isEmergencyKey(own))
       io.err(`cctl: note: ${path} is ${EMERGENCY_KEY}; to get one that can, remove it and run the command again\n`);
+    if (!canProbe(session, plan, own.route)) noteUnchecked(context, path, own.route);
     return ok(undefined);
   }
 
@@ -107,10 +111,19 @@ function retry<T>(context: CctlContext, attempt: () => Promise<T>, isDone: (resu
   }).finally(() => show(undefined));
 }
 
+const canProbe = (session: ApplySession, plan: ClusterPlan, { server, proxyUrl }: ApiServerRoute): boolean =>
+  proxyUrl !== undefined || !isBehindForwardedPorts(session, plan, hostOf(server));
+
+const isUnchecked = (reached: Result<void, AppError>): boolean => !reached.ok && reached.error === NOT_CHECKED;
+
+/** Returns true if another attempt could not improve the outcome. */
+const isSettled = (reached: Result<void, AppError>): boolean => reached.ok || isUnchecked(reached);
+
 const createProbe =
   (session: ApplySession, plan: ClusterPlan, authority: string, fallback?: KubeconfigLogin): Probe =>
-  ({ route, credentials = fallback?.credentials }) =>
-    probeAtReachedAddresses(
+  async ({ route, credentials = fallback?.credentials }) => {
+    if (!canProbe(session, plan, route)) return err(NOT_CHECKED);
+    return probeAtReachedAddresses(
       session,
       plan,
     )({
@@ -120,6 +133,7 @@ const createProbe =
       timeoutMs: PROBE_TIMEOUT_MS,
       signal: session.context.io.signal,
     });
+  };
 
 async function keepOrReplaceFile(
   session: ApplySession,
@@ -133,18 +147,15 @@ async function keepOrReplaceFile(
   if (own?.status !== "usable") {
     const written = await replaceFile(context, path, existing, issued, UNUSABLE_REASONS[own?.status ?? "missing"]);
     if (!written.ok) return written;
-    const reached = await retry(
-      context,
-      () => probe(issued.login),
-      (result) => result.ok,
-    );
+    const reached = await retry(context, () => probe(issued.login), isSettled);
     return explainUnreached(context, path, issued.login.route, reached);
   }
   const isBypassing = bypassesEndpoint(own.route, plan) && hostOf(own.route.server) !== hostOf(issued.server);
   const { replacedBecause, reached } = await retry(
     context,
     () => chooseFile(probe, own, issued.login, isBypassing),
-    (choice) => choice.reached.ok && (!isBypassing || choice.replacedBecause !== undefined),
+    (choice) =>
+      isUnchecked(choice.reached) || (choice.reached.ok && (!isBypassing || choice.replacedBecause !== undefined)),
   );
   if (io.signal.aborted) return fail("interrupted", "interrupted");
   if (replacedBecause === undefined) {
@@ -225,14 +236,22 @@ async function replaceFile(
   return files.write(path, kubeconfig, { mode: 0o600 });
 }
 
+function noteUnchecked({ io }: CctlContext, path: string, { server }: ApiServerRoute): void {
+  const problem = `${path} was not checked: ${NOT_CHECKED.message}, so ${server} may be another machine from here`;
+  const hint = `forward a port to that address, and set server (with tls-server-name: kubernetes) in ${path}`;
+  io.err(`cctl: warning: ${escapeControlChars(problem)}\n  hint: ${escapeControlChars(hint)}\n`);
+}
+
 function explainUnreached(
-  { io }: CctlContext,
+  context: CctlContext,
   path: string,
-  { server, proxyUrl }: ApiServerRoute,
+  route: ApiServerRoute,
   reached: Result<void, AppError>,
 ): Result<void, AppError> {
   if (reached.ok) return reached;
-  if (io.signal.aborted) return fail("interrupted", "interrupted");
+  if (context.io.signal.aborted) return fail("interrupted", "interrupted");
+  if (isUnchecked(reached)) return ok(noteUnchecked(context, path, route));
+  const { server, proxyUrl } = route;
   const where = `${server}${proxyUrl === undefined ? "" : " through its proxy-url"}`;
   const message = `all machines match the file, but ${path} does not reach the cluster at ${where}: ${reached.error.message}`;
   return fail("kubeconfig", escapeControlChars(message), {
