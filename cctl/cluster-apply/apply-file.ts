@@ -19,6 +19,7 @@ import { type ClusterPlan, type ClusterSnapshot, problemFromError } from "./mode
 import {
   findPlanRefusal,
   formatClusterPlan,
+  formatDeadAddresses,
   formatNodeWarnings,
   formatPeersForHub,
   formatQuestion,
@@ -122,7 +123,7 @@ async function verifyAndWriteKubeconfig(
   if (!written.ok) return written;
   const kubectl = kubeconfig === undefined ? "" : `  kubectl --kubeconfig ${shellQuote(kubeconfig)} get nodes\n`;
   return ok({
-    text: `${formatResult(plan, changes, verified.value)}Next:\n  cctl status -f ${shellQuote(request.file)}\n${kubectl}`,
+    text: `${formatResult(plan, changes, verified.value)}${formatDeadAddresses(session.plans)}Next:\n  cctl status -f ${shellQuote(request.file)}\n${kubectl}`,
     fields: { kubeconfig, ...(plan.cluster.hub && { peers }) },
   });
 }

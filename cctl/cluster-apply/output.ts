@@ -2,6 +2,7 @@
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { type AppError, appError } from "../../lib/core/app-error.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
+import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { TWO_CONTROLLERS_NOTE } from "../cluster/controllers.ts";
 import { formatLabels } from "../engine/model.ts";
@@ -276,6 +277,19 @@ export function formatResult(plan: ClusterPlan, changes: ChangeRecord, degraded:
     ...describeEarlierRestore(plan, changes),
   ].map((line) => escapeControlChars(line));
   return `${[...lines, ...listLeftAlone(plan)].join("\n")}\n`;
+}
+
+/** Lists the dead machines that a run has replaced at another address. `plans` are all the plans of the run. */
+export function formatDeadAddresses(plans: readonly ClusterPlan[]): string {
+  const inUse = new Set(plans.at(-1)?.machines.map(({ pin }) => pin.address));
+  const lines = plans
+    .flatMap(({ departures }) => departures)
+    .flatMap(({ name, flag, pin, client }) =>
+      flag === "replace" && client === undefined && pin !== undefined && !inUse.has(pin.address)
+        ? `the old ${name} stays in the local node list, so that you can reset it if it starts again; if it is gone for good: cctl forget ${shellQuote(pin.address)}`
+        : [],
+    );
+  return [...new Set(lines)].map((line) => `${escapeControlChars(line)}\n`).join("");
 }
 
 /** The hub is known to have the right peers only if every machine responded through it, and none has left. */

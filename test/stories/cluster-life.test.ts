@@ -171,9 +171,10 @@ describe("--replace", () => {
   test("puts new hardware in the place of the dead first controller, with the cluster's VRRP password", async () => {
     await create(THREE, `${VIP}\n${MESH}`);
     await site.powerOff("c1");
+    const dead = site.node("c1").address;
     await site.boot("c1", 14);
     site.write(THREE, `${VIP}\n${MESH}`);
-    await follow(await refuse());
+    expect(await follow(await refuse())).toContain(`if it is gone for good: cctl forget ${dead}\n`);
     expect(site.log).toEqual(["leave c1", "change c2", "change c3", "join c1"]);
     const [added, kept] = ["c1", "c2"].map((name) => site.node(name).machine.text("/etc/corium/secrets/vrrp"));
     expect([added, site.documentOf("c1")?.join]).toEqual([kept, expect.anything()]);
