@@ -28,6 +28,7 @@ function read(path: string, hint: string): string {
   return readFileSync(path, "utf8");
 }
 
+/** Reads the descriptions of the bundles in a directory, but not the bundles themselves. */
 export function listBundles(directory: string): readonly IndexedRelease[] {
   if (!existsSync(directory)) throw new BuildError(`${directory}: no such directory`);
   const files = readdirSync(directory).filter((name) => name.endsWith(".raucb"));
@@ -39,9 +40,12 @@ export function listBundles(directory: string): readonly IndexedRelease[] {
       parseJson(read(`${path}.json`, "the build writes this file next to the bundle")),
     );
     if (!release.success) throw new BuildError(`${path}.json is not a valid release description`);
-    return { ...release.data, file, sha256: sha256File(path) };
+    return { ...release.data, file };
   });
 }
+
+const withChecksums = (directory: string, releases: readonly IndexedRelease[]): readonly IndexedRelease[] =>
+  releases.map((release) => ({ ...release, sha256: sha256File(join(directory, release.file)) }));
 
 /** Returns the bundles in `previous` that older nodes need as steps on their way to the releases in `own`. */
 function selectEarlierSteps(previous: string, own: readonly IndexedRelease[]): readonly IndexedRelease[] {
@@ -119,9 +123,9 @@ export function writeSignedReleaseIndex(args: readonly string[], nowMs: number):
   const days = /^\d+$/.test(values.days) ? Number(values.days) : 0;
   if (days < 1 || days > MAX_INDEX_DAYS)
     throw new BuildError(`--days must be between 1 and ${MAX_INDEX_DAYS}, got '${values.days}'`);
-  const own = listBundles(directory);
+  const own = withChecksums(directory, listBundles(directory));
   const { previous } = values;
-  const earlier = previous === undefined ? [] : selectEarlierSteps(previous, own);
+  const earlier = previous === undefined ? [] : withChecksums(previous, selectEarlierSteps(previous, own));
   const releases = [...earlier, ...own];
   // Nodes on release 0.1.0 do not know variants, and would pick any of them.
   const variants = [...new Set(releases.map(({ variant }) => variant ?? "stock"))];
