@@ -1,3 +1,5 @@
+import { isAtOrBelow } from "../lib/core/paths.ts";
+
 /** The directories used by k0s, its kubelet and its containers. k0s waits for any mount that overlaps one of them. */
 const k0sPaths = [
   "/var/lib/k0s",
@@ -12,7 +14,7 @@ const k0sPaths = [
 
 /** Returns true if the mount point is at, below or above a k0s directory. */
 export const overlapsK0sDirectory = (point: string): boolean =>
-  k0sPaths.some((path) => path === point || path.startsWith(`${point}/`) || point.startsWith(`${path}/`));
+  k0sPaths.some((path) => isAtOrBelow(path, point) || isAtOrBelow(point, path));
 
 /** Sorts parent mounts first and then by name, so that the order in the document does not matter. */
 export const compareMountDepth = (a: string, b: string): number =>

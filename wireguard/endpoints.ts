@@ -4,6 +4,7 @@
  */
 import type { WireguardSpec } from "../config/document.ts";
 import { parseIp } from "../config/ip.ts";
+import { formatNodeAddress } from "../lib/core/node-address.ts";
 import type { WireguardInterfaceStatus } from "./model.ts";
 
 /**
@@ -76,6 +77,13 @@ export function parseAhosts(stdout: string): readonly string[] {
 }
 
 export function buildWgSetEndpointArgv(stale: StaleWireguardEndpoint, address: string): string[] {
-  const host = address.includes(":") ? `[${address}]` : address;
-  return ["wg", "set", stale.name, "peer", stale.publicKey, "endpoint", `${host}:${stale.port}`];
+  return [
+    "wg",
+    "set",
+    stale.name,
+    "peer",
+    stale.publicKey,
+    "endpoint",
+    formatNodeAddress({ host: address, port: stale.port }),
+  ];
 }

@@ -5,6 +5,7 @@
 import { parseIp } from "../config/ip.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { ChangedFile, FileChangeHooks, FileChangeContext } from "../lib/core/change-hooks.ts";
+import { formatNodeAddress } from "../lib/core/node-address.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { parseAhosts, splitEndpoint } from "./endpoints.ts";
@@ -190,5 +191,5 @@ async function resolve(host: Host, endpoint: string): Promise<string | undefined
   if (named === undefined || !hasDnsName(endpoint)) return endpoint;
   const found = await runOverlayCommand(host, ["getent", "ahosts", named.host]);
   const [address] = found.ok ? parseAhosts(found.value) : [];
-  return address === undefined ? undefined : `${address.includes(":") ? `[${address}]` : address}:${named.port}`;
+  return address === undefined ? undefined : formatNodeAddress({ host: address, port: named.port });
 }

@@ -1,3 +1,4 @@
+import { formatNameList } from "../../lib/core/name-list.ts";
 import { truncateYamlKey } from "../path.ts";
 import type { EmptyValuePolicy } from "../schema/meta.ts";
 import { valueTypeHints } from "./kinds.ts";
@@ -110,11 +111,10 @@ export const yamlErrorMessages = {
   coriumTwice: (line: number): ValidationProblem =>
     problem("duplicate-key", `duplicate key corium: (first defined on line ${line})`, "merge the two blocks"),
   foreignKeys: (keys: readonly string[]): ValidationProblem => {
-    const shown = keys.slice(0, 8).map(truncateYamlKey).join(", ");
-    const more = keys.length > 8 ? ` and ${keys.length - 8} more` : "";
+    const shown = formatNameList(keys.map(truncateYamlKey), 8);
     return problem(
       "foreign-keys",
-      `keys outside corium: are ignored (no cloud-init in this image): ${shown}${more}`,
+      `keys outside corium: are ignored (no cloud-init in this image): ${shown}`,
       "put all settings under the corium: key; set the host name with node.name",
     );
   },

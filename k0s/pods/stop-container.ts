@@ -3,6 +3,7 @@
  * grace period is over.
  */
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
@@ -77,9 +78,9 @@ async function runPreStopHook(
   if (hook.kind === "sleep") return ok(await clock.sleep(Math.min(hook.seconds, timeoutSeconds) * 1000));
   const address = hook.host === undefined ? await runtime.readPodAddress(sandboxId) : ok(hook.host);
   if (!address.ok) return address;
-  const host = address.value.includes(":") ? `[${address.value}]` : address.value || "127.0.0.1";
+  const server = formatNodeAddress({ host: address.value || "127.0.0.1", port: hook.port });
   return http({
-    url: `${hook.scheme}://${host}:${hook.port}${hook.path}`,
+    url: `${hook.scheme}://${server}${hook.path}`,
     headers: hook.headers,
     timeoutMs: timeoutSeconds * 1000,
     maxBytes: MAX_HOOK_RESPONSE_BYTES,

@@ -4,6 +4,7 @@
  */
 import type { Document } from "../../config/document.ts";
 import { listSecretFields } from "../../config/secrets.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { captureVrrpAdvertisements, probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { splitEndpoint } from "../../wireguard/endpoints.ts";
@@ -39,7 +40,7 @@ export async function probeNetwork(
   const vip = getVirtualIp(document.ha);
   if (vip === undefined || !isCreatingCluster) return { responding: [], ...resolved };
   const targets = [vip, ...document.ha.unicastPeers].flatMap((address) =>
-    [6443, 9443].map((port) => (address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`)),
+    [6443, 9443].map((port) => formatNodeAddress({ host: address, port })),
   );
   const link = findVrrpLink(document, network);
   const query = link && neighbourQuery(link.name, vip, findOwnAddressOnLink(link, vip));

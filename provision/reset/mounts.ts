@@ -1,6 +1,7 @@
 /** Determines what to unmount before anything is deleted, because `k0s reset` deletes across mount points. */
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { decodeMountPoint } from "../../lib/core/mount-point.ts";
+import { isAtOrBelow } from "../../lib/core/paths.ts";
 
 /** The directories in which k0s, its kubelet and its containers mount filesystems, and which `k0s reset` deletes. */
 export const K0S_MOUNT_DIRECTORIES = ["/run/k0s", K0S_DATA_DIR, "/var/lib/kubelet"] as const;
@@ -18,9 +19,6 @@ export const parseMountPoints = (mounts: string): readonly string[] =>
     .filter((line) => line !== "")
     .map((line) => decodeMountPoint(line.split(" ")[1] ?? ""));
 
-const isWithin = (point: string, directory: string): boolean =>
-  point === directory || point.startsWith(`${directory}/`);
-
 /**
  * Lists the mounts at or below k0s's directories and the document's mount points, newest first, so that a covered mount
  * is unmounted last.
@@ -28,7 +26,7 @@ const isWithin = (point: string, directory: string): boolean =>
 export function listMountPointsToUnmount(mounts: string, units: readonly DocumentMountUnit[]): readonly string[] {
   const directories = [...K0S_MOUNT_DIRECTORIES, ...units.map(({ point }) => point)];
   return parseMountPoints(mounts)
-    .filter((point) => directories.some((directory) => isWithin(point, directory)))
+    .filter((point) => directories.some((directory) => isAtOrBelow(point, directory)))
     .toReversed();
 }
 

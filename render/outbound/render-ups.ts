@@ -1,11 +1,12 @@
 /** Renders the configuration of upsmon, which corium-ups.service runs while the file exists. */
 import type { Document } from "../../config/document.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { UPS_CONFIG_FILE, renderPasswordPlaceholder } from "./passwords.ts";
 
 /** Formats a UPS as NUT's programs expect it, such as `ups@192.0.2.5:3493`. */
 export const formatUpsAddress = ({ name, server, port }: NonNullable<Document["ups"]>): string =>
-  `${name}@${server.includes(":") ? `[${server}]` : server}:${port}`;
+  `${name}@${formatNodeAddress({ host: server, port })}`;
 
 export function renderUpsConfig({ ups }: Document): readonly RenderedFile[] {
   if (ups === undefined) return [];

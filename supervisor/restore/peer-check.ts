@@ -7,6 +7,7 @@ import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { parseJson } from "../../lib/core/json.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { isSameIpAddress } from "../../config/ip.ts";
 import { readNetwork } from "../../provision/network/read.ts";
@@ -111,7 +112,7 @@ export function createRestorePeerChecker(node: FencingDependencies): RestorePeer
     greeting: RestorePeerMessage,
   ): Promise<RestorePeerMessage | undefined> {
     const response = await host.http({
-      url: `https://${address.includes(":") ? `[${address}]` : address}:${API_PORT}${RESTORE_PEER_CHECK_ROUTE}`,
+      url: `https://${formatNodeAddress({ host: address, port: API_PORT })}${RESTORE_PEER_CHECK_ROUTE}`,
       post: JSON.stringify(signPeerMessage(key, greeting)),
       // Nodes do not know each other's certificates, so TLS verification is skipped. The message holds no secrets and
       // its HMAC authenticates the sender.

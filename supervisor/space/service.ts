@@ -5,6 +5,7 @@
 import type { FilesystemSpace, FreedSpaceAnswer, SpaceUsageAnswer } from "../../api/space.ts";
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
+import { formatNameList } from "../../lib/core/name-list.ts";
 import type { GrpcClient, Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { formatSize } from "../../lib/core/size.ts";
@@ -46,9 +47,8 @@ export function createSpaceService({ host, state, document, containerd, onFreed 
     if (!removal.ok) return removal;
     const { removed, problems } = removal.value;
     if (!isDryRun && removed.length > 0) {
-      const names = removed.slice(0, NAMED_IN_EVENT).map(({ name, sizeBytes }) => `${name} (${formatSize(sizeBytes)})`);
-      const more = removed.length > names.length ? ` and ${removed.length - names.length} more` : "";
-      const message = `removed on request: ${names.join(", ")}${more}`;
+      const names = removed.map(({ name, sizeBytes }) => `${name} (${formatSize(sizeBytes)})`);
+      const message = `removed on request: ${formatNameList(names, NAMED_IN_EVENT)}`;
       recordWatcherEvents({ host, state }, { kind: "space", severity: "info", message });
     }
     const after = await read();

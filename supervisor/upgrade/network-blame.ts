@@ -11,6 +11,7 @@ import { queryNodeReadiness } from "../../k0s/membership/query.ts";
 import { readK0sStatus } from "../../k0s/service/control.ts";
 import { isAddressAssignedHere } from "../../k0s/vip/probe.ts";
 import { type AppError, formatError, hasErrorCode } from "../../lib/core/app-error.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import { isEndpointResponding } from "../../provision/first-boot/probe-network.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
@@ -97,7 +98,7 @@ async function lacksEtcdPeers({ host, paths }: Ports, document: Document): Promi
     members.value.map(
       async (address) =>
         (await isAddressAssignedHere(host, address)) === true ||
-        isEndpointResponding(host, `${address.includes(":") ? `[${address}]` : address}:${ETCD_PEER_PORT}`),
+        isEndpointResponding(host, formatNodeAddress({ host: address, port: ETCD_PEER_PORT })),
     ),
   );
   return present.filter(Boolean).length <= members.value.length / 2;

@@ -5,6 +5,7 @@
 import type { StaleController } from "../../../api/restore.ts";
 import { runK0sCommand } from "../../../k0s/call.ts";
 import { describeK0sFailure, readK0sVersion } from "../../../k0s/service/control.ts";
+import { formatNodeAddress } from "../../../lib/core/node-address.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import type { RestoreRecord } from "../../../state/restored.ts";
 import { isEndpointResponding } from "../../../provision/first-boot/probe-network.ts";
@@ -15,7 +16,7 @@ type Cluster = Pick<RestoreRecord, "datastore" | "former">;
 const PORTS = { etcd: 2380, sqlite: 6443 } as const;
 
 export const formatControllerProbeAddress = (address: string, datastore: Cluster["datastore"]): string =>
-  `${address.includes(":") ? `[${address}]` : address}:${PORTS[datastore]}`;
+  formatNodeAddress({ host: address, port: PORTS[datastore] });
 
 export async function findReachableStaleControllers(
   host: Host,

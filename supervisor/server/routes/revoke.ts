@@ -2,6 +2,7 @@ import { z } from "zod";
 
 import type { OperatorKubeconfigsReport } from "../../../api/kubeconfigs.ts";
 import { REVOKE_CERTIFICATES_ROUTE, type RevokeAnswer, type RevokedAnswer } from "../../../api/revocation.ts";
+import { formatNameList } from "../../../lib/core/name-list.ts";
 import { parseOperatorCa } from "../../../lib/pki/authority.ts";
 import { normalizeCertificateSerial } from "../../../lib/pki/serial.ts";
 import { withTimeoutFallback } from "../../node/deadline.ts";
@@ -91,9 +92,8 @@ async function handleRevoke({
     return problem(409, error, { reason: "own-certificate" });
   }
   const { added, ended } = revokeAndDisconnect(services, toRevoke);
-  const serials = added.slice(0, MAX_AUDITED_SERIALS).map(({ serial }) => serial);
-  const more = added.length > MAX_AUDITED_SERIALS ? ` and ${added.length - MAX_AUDITED_SERIALS} more` : "";
-  note(added.length === 0 ? "already revoked" : `revoked ${serials.join(", ")}${more}`);
+  const serials = added.map(({ serial }) => serial);
+  note(added.length === 0 ? "already revoked" : `revoked ${formatNameList(serials, MAX_AUDITED_SERIALS)}`);
   const kept = services.install === undefined;
   const kubeconfigs = await revokeKubeconfigs(services);
   const response: RevokeAnswer = { added: added.length, ended, kept };
