@@ -6,10 +6,10 @@ import type { AdoptAnswer, ConfigReason } from "../api/wire.ts";
 import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../config/load.ts";
+import { getValueAtPath } from "../config/path.ts";
 import { collectInlineSecrets } from "../config/secrets.ts";
 import { chooseAddressesToRecord } from "../k0s/addresses.ts";
 import { k0sUnitNameOf } from "../k0s/argv.ts";
-import { valueAt } from "../k0s/merge.ts";
 import { parseK0sUnitCommand } from "../k0s/parse.ts";
 import { K0S_CONFIG_PATH, k0sUnitFilePath } from "../k0s/paths.ts";
 import { readK0sVersion } from "../k0s/service/control.ts";
@@ -158,11 +158,20 @@ async function readAddressCandidates(
   let link: unknown;
   if (config.ok) {
     const read = readYaml(config.value);
-    const instances = valueAt(read, ["spec", "network", "controlPlaneLoadBalancing", "keepalived", "vrrpInstances"]);
-    found.push(valueAt(read, ["spec", "api", "address"]), valueAt(read, ["spec", "storage", "etcd", "peerAddress"]));
+    const instances = getValueAtPath(read, [
+      "spec",
+      "network",
+      "controlPlaneLoadBalancing",
+      "keepalived",
+      "vrrpInstances",
+    ]);
+    found.push(
+      getValueAtPath(read, ["spec", "api", "address"]),
+      getValueAtPath(read, ["spec", "storage", "etcd", "peerAddress"]),
+    );
     const instance: unknown = Array.isArray(instances) ? instances[0] : undefined;
-    found.push(valueAt(instance, ["unicastSourceIP"]));
-    link = valueAt(instance, ["interface"]);
+    found.push(getValueAtPath(instance, ["unicastSourceIP"]));
+    link = getValueAtPath(instance, ["interface"]);
   }
   const command = unit.ok ? parseK0sUnitCommand(unit.value) : undefined;
   const extra = command?.ok === true ? command.value.flags.get("kubelet-extra-args") : undefined;

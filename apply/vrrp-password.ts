@@ -1,10 +1,10 @@
 /** Reads the VRRP password that the node already uses. */
+import { getValueAtPath } from "../config/path.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { parse } from "yaml";
-import { valueAt } from "../k0s/merge.ts";
 import { K0S_CONFIG_PATH } from "../k0s/paths.ts";
 
 /**
@@ -26,8 +26,14 @@ export async function withStoredVrrpPassword(
       hint: "the file was edited by hand; restore its previous content",
     });
   }
-  const instances = valueAt(config, ["spec", "network", "controlPlaneLoadBalancing", "keepalived", "vrrpInstances"]);
-  const pass = Array.isArray(instances) ? valueAt(instances[0], ["authPass"]) : undefined;
+  const instances = getValueAtPath(config, [
+    "spec",
+    "network",
+    "controlPlaneLoadBalancing",
+    "keepalived",
+    "vrrpInstances",
+  ]);
+  const pass = Array.isArray(instances) ? getValueAtPath(instances[0], ["authPass"]) : undefined;
   if (typeof pass !== "string") return ok(secrets);
   const field = "ha.authPassFrom";
   return ok(new Map([...secrets, [field, new Secret(field, pass)]]));

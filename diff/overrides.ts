@@ -2,8 +2,9 @@
  * Detects when `k0s.patch` overrides settings that Corium treats as immutable. Corium does not validate such overrides,
  * but the operator must accept them with --own-patch.
  */
+import { getValueAtPath } from "../config/path.ts";
 import { K0S_DEFAULT_VRRP_ROUTER_ID } from "../config/schema/service.ts";
-import { isMap, valueAt } from "../k0s/merge.ts";
+import { isMap } from "../k0s/merge.ts";
 import { canonicalJson, isSameJson } from "../lib/core/canonical-json.ts";
 
 /**
@@ -47,7 +48,9 @@ export function findManagedPathsChangedByPatch(
   proposal: PatchedK0sConfig,
 ): readonly string[] {
   const [before, after] = [normalizeConfig(running.config), normalizeConfig(proposal.config)];
-  const changed = MANAGED_PATHS.filter((path) => !isSameJson(valueAt(before, path), valueAt(after, path)));
+  const changed = MANAGED_PATHS.filter(
+    (path) => !isSameJson(getValueAtPath(before, path), getValueAtPath(after, path)),
+  );
   const lost = MANAGED_LIST_PATHS.filter((path) => {
     const known = itemsDroppedByPatch(running, path);
     return itemsDroppedByPatch(proposal, path).some((item) => !known.includes(item));
@@ -57,7 +60,7 @@ export function findManagedPathsChangedByPatch(
 
 function itemsDroppedByPatch({ config, plain }: PatchedK0sConfig, path: readonly string[]): readonly string[] {
   const itemsOf = (side: unknown): readonly string[] => {
-    const list = valueAt(side, path);
+    const list = getValueAtPath(side, path);
     return Array.isArray(list) ? list.map(canonicalJson) : [];
   };
   const kept = itemsOf(config);
@@ -66,7 +69,7 @@ function itemsDroppedByPatch({ config, plain }: PatchedK0sConfig, path: readonly
 
 /** Returns the names of the Helm charts in a rendered ClusterConfig. */
 export function listChartNames(config: unknown): readonly string[] {
-  const charts = valueAt(config, ["spec", "extensions", "helm", "charts"]);
+  const charts = getValueAtPath(config, ["spec", "extensions", "helm", "charts"]);
   return (Array.isArray(charts) ? charts : []).flatMap((chart: unknown) =>
     isMap(chart) && typeof chart["name"] === "string" ? [chart["name"]] : [],
   );
@@ -88,10 +91,10 @@ function normalizeConfig(config: unknown): unknown {
   const change = (map: unknown, key: string, transform: (value: unknown) => unknown): void => {
     if (isMap(map) && map[key] !== undefined) map[key] = transform(map[key]);
   };
-  const helm = valueAt(copy, ["spec", "extensions", "helm"]);
+  const helm = getValueAtPath(copy, ["spec", "extensions", "helm"]);
   for (const key of ["charts", "repositories"]) change(helm, key, byName);
-  change(valueAt(copy, ["spec", "api"]), "sans", asSet);
-  const vrrp = valueAt(copy, ["spec", "network", "controlPlaneLoadBalancing", "keepalived", "vrrpInstances"]);
+  change(getValueAtPath(copy, ["spec", "api"]), "sans", asSet);
+  const vrrp = getValueAtPath(copy, ["spec", "network", "controlPlaneLoadBalancing", "keepalived", "vrrpInstances"]);
   for (const instance of Array.isArray(vrrp) ? vrrp.filter(isMap) : []) {
     change(instance, "unicastPeers", asSet);
     instance["virtualRouterID"] ??= K0S_DEFAULT_VRRP_ROUTER_ID;

@@ -1,7 +1,7 @@
 import type { Document } from "../config/document.ts";
 import { isLinkLocal, parseIp } from "../config/ip.ts";
+import { getValueAtPath } from "../config/path.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
-import { valueAt } from "./merge.ts";
 
 const isV6 = (address: string): boolean => address.includes(":");
 
@@ -27,7 +27,7 @@ export function overlayNodeAddress(document: Document): string | undefined {
  * kubelet does not start with only one address.
  */
 export const isDualStack = (document: Document): boolean =>
-  valueAt(document.k0s.patch, ["spec", "network", "dualStack", "enabled"]) === true;
+  getValueAtPath(document.k0s.patch, ["spec", "network", "dualStack", "enabled"]) === true;
 
 /** Returns the addresses for the kubelet's --node-ip, or an empty list if k0s may choose. */
 export function kubeletNodeIps(document: Document, recorded: RecordedNodeIps): readonly string[] {

@@ -1,7 +1,8 @@
 import type { Addon, Document } from "../config/document.ts";
+import { getValueAtPath } from "../config/path.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { isDualStack, overlayNodeAddress } from "./addresses.ts";
-import { deepMergeK0sConfig, type PlainMap, valueAt } from "./merge.ts";
+import { deepMergeK0sConfig, type PlainMap } from "./merge.ts";
 import { computeKubeRouterPodMtu, findNodeOverlayMtu } from "./pod-network.ts";
 import { quoteYamlString, formatPortableYaml } from "./yaml.ts";
 import { chartFileName } from "../config/chart-files.ts";
@@ -86,7 +87,7 @@ function storageSection(document: Document, addresses: RecordedNodeIps): PlainMa
  * refuses the two together.
  */
 function nodeLocalBalancing({ ha, k0s }: Document): PlainMap | undefined {
-  const external = valueAt(k0s.patch, ["spec", "api", "externalAddress"]);
+  const external = getValueAtPath(k0s.patch, ["spec", "api", "externalAddress"]);
   if (!ha.enabled || (typeof external === "string" && external !== "")) return undefined;
   return { enabled: true, envoyProxy: { apiServerBindPort: 7450 } };
 }

@@ -8,7 +8,7 @@ import { quoteUserText } from "../config/messages/codes.ts";
 import { formatDocumentPath, getValueAtPath } from "../config/path.ts";
 import { isStringInYaml11 } from "../config/yaml11.ts";
 import type { Finding } from "../lib/core/finding.ts";
-import { isMap, valueAt } from "./merge.ts";
+import { isMap } from "./merge.ts";
 
 const CHARTS = ["spec", "extensions", "helm", "charts"];
 const REPOSITORIES = ["spec", "extensions", "helm", "repositories"];
@@ -43,7 +43,7 @@ const isVersionUnset = (version: unknown): boolean =>
  * add-ons and the findings point into the patch.
  */
 export function lintHelmCharts(config: unknown, patch: unknown): readonly Finding[] {
-  const charts = valueAt(config, CHARTS);
+  const charts = getValueAtPath(config, CHARTS);
   const isPatched = getValueAtPath(patch, CHARTS) !== undefined;
   const findings: Finding[] = [];
   for (const [index, chart] of (Array.isArray(charts) ? charts : []).entries()) {
@@ -73,7 +73,7 @@ export function lintHelmCharts(config: unknown, patch: unknown): readonly Findin
     const reference = String(chart["chartname"]);
     const found =
       findRefusedVersion(reference, read) ??
-      findUndeclaredRegistry(reference, read, valueAt(config, REPOSITORIES)) ??
+      findUndeclaredRegistry(reference, read, getValueAtPath(config, REPOSITORIES)) ??
       findInexactVersion(String(chart["name"]), reference, read);
     if (found !== undefined) warn("version", { code: "chart-version", ...found });
   }
@@ -111,7 +111,9 @@ function findUndeclaredRegistry(
   const wanted = version ?? oci.tag;
   const needsLookup = oci.digest === undefined ? !SINGLE_VERSION.test(wanted ?? "") : wanted !== undefined;
   const url = `oci://${oci.host}`;
-  const isDeclared = [repositories].flat().some((each) => [url, `${url}/`].includes(String(valueAt(each, ["url"]))));
+  const isDeclared = [repositories]
+    .flat()
+    .some((each) => [url, `${url}/`].includes(String(getValueAtPath(each, ["url"]))));
   if (!needsLookup || isDeclared) return undefined;
   return {
     message: `k0s will never install or upgrade this add-on: it fails to look up a chart's ${oci.digest === undefined ? "versions" : "digest"} in a registry that is not declared as a repository`,
@@ -134,7 +136,7 @@ function findInexactVersion(name: string, reference: string, version: string | u
  * Warns about repository fields that k0s would misread. The findings never quote a value, because it may be a password.
  */
 export function lintHelmRepositories(config: unknown, { addons, k0s }: Document): readonly Finding[] {
-  const repositories = valueAt(config, REPOSITORIES);
+  const repositories = getValueAtPath(config, REPOSITORIES);
   const isPatched = getValueAtPath(k0s.patch, REPOSITORIES) !== undefined;
   const findings: Finding[] = [];
   for (const [index, repository] of (Array.isArray(repositories) ? repositories : []).entries()) {

@@ -4,7 +4,6 @@
  */
 import { formatDocumentPath, getValueAtPath } from "../config/path.ts";
 import type { Finding } from "../lib/core/finding.ts";
-import { valueAt } from "./merge.ts";
 
 /** Corium's own API listens on this port on every address. */
 const CORIUM_API_PORT = 7443;
@@ -25,7 +24,7 @@ function listenersOf(config: unknown): readonly (readonly Listener[])[] {
   const listener = (what: string, at: readonly string[], defaultPort: number): Listener => ({
     what,
     at,
-    port: valueAt(config, at) ?? defaultPort,
+    port: getValueAtPath(config, at) ?? defaultPort,
   });
   const controllers = [
     listener("the API server", ["spec", "api", "port"], 6443),
@@ -33,8 +32,8 @@ function listenersOf(config: unknown): readonly (readonly Listener[])[] {
     listener("konnectivity", ["spec", "konnectivity", "agentPort"], 8132),
     listener("the konnectivity admin server", ["spec", "konnectivity", "adminPort"], 8133),
   ];
-  if (valueAt(config, [...BALANCER, "enabled"]) !== true) return [controllers];
-  const proxy = [...BALANCER, valueAt(config, [...BALANCER, "type"]) === "Traefik" ? "traefik" : "envoyProxy"];
+  if (getValueAtPath(config, [...BALANCER, "enabled"]) !== true) return [controllers];
+  const proxy = [...BALANCER, getValueAtPath(config, [...BALANCER, "type"]) === "Traefik" ? "traefik" : "envoyProxy"];
   const nodes = [
     listener("node-local load balancing", [...proxy, "apiServerBindPort"], CORIUM_API_PORT),
     listener("node-local load balancing of konnectivity", [...proxy, "konnectivityServerBindPort"], 7132),

@@ -8,7 +8,6 @@ import { formatDocumentPath, getValueAtPath, type DocumentFieldPath } from "../c
 import type { Finding } from "../lib/core/finding.ts";
 import { joinsExistingCluster } from "./argv.ts";
 import { lintK0sPorts } from "./lint-ports.ts";
-import { valueAt } from "./merge.ts";
 import { findClusterConfigViolations, type K0sConfigFieldPath, type K0sSchemaViolation } from "./schema.ts";
 
 const VRRP = "spec.network.controlPlaneLoadBalancing.keepalived.vrrpInstances[0]";
@@ -89,9 +88,9 @@ const NODE_MASK = 117;
  */
 function lintPodRange(config: unknown): readonly Finding[] {
   const at = ["spec", "network", "dualStack"];
-  const range = valueAt(config, [...at, "IPv6podCIDR"]);
-  if (valueAt(config, [...at, "enabled"]) !== true || typeof range !== "string") return [];
-  const configuredMask = valueAt(config, ["spec", "controllerManager", "extraArgs", "node-cidr-mask-size-ipv6"]);
+  const range = getValueAtPath(config, [...at, "IPv6podCIDR"]);
+  if (getValueAtPath(config, [...at, "enabled"]) !== true || typeof range !== "string") return [];
+  const configuredMask = getValueAtPath(config, ["spec", "controllerManager", "extraArgs", "node-cidr-mask-size-ipv6"]);
   const mask = configuredMask === undefined ? NODE_MASK : Number(configuredMask);
   const [network = "", length] = range.split("/");
   const prefix = Number(length);
@@ -113,7 +112,7 @@ function lintPodRange(config: unknown): readonly Finding[] {
  */
 export function lintControllerLoadBalancing(document: Document, config: unknown): readonly Finding[] {
   const network = ["spec", "network"];
-  const isOn = (section: string): boolean => valueAt(config, [...network, section, "enabled"]) === true;
+  const isOn = (section: string): boolean => getValueAtPath(config, [...network, section, "enabled"]) === true;
   if (document.role === "worker") return [];
   if (document.ha.enabled && !isOn("controlPlaneLoadBalancing")) {
     return [
@@ -128,7 +127,7 @@ export function lintControllerLoadBalancing(document: Document, config: unknown)
   }
   if (!joinsExistingCluster(document)) return [];
   if (isOn("controlPlaneLoadBalancing") || isOn("nodeLocalLoadBalancing")) return [];
-  if (valueAt(config, ["spec", "api", "externalAddress"]) !== undefined) return [];
+  if (getValueAtPath(config, ["spec", "api", "externalAddress"]) !== undefined) return [];
   return [
     {
       severity: "warning",

@@ -16,13 +16,3 @@ export function deepMergeK0sConfig(target: unknown, patch: unknown): unknown {
   // Object.fromEntries defines own properties, so a `__proto__` key cannot change the prototype.
   return Object.fromEntries(merged);
 }
-
-/** Returns the value at a path of keys in nested maps, or undefined if there is none. */
-export function valueAt(value: unknown, path: readonly string[]): unknown {
-  let at = value;
-  for (const key of path) {
-    if (!isMap(at) || !Object.hasOwn(at, key)) return undefined;
-    at = at[key];
-  }
-  return at;
-}

@@ -1,9 +1,9 @@
 /** Derives kube-router's settings on a WireGuard overlay, where it sends pod packets through IP-in-IP tunnels. */
 import type { Document } from "../config/document.ts";
+import { getValueAtPath } from "../config/path.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { isDualStack } from "./addresses.ts";
 import { k0sUnitNameOf } from "./argv.ts";
-import { valueAt } from "./merge.ts";
 import { k0sUnitFilePath } from "./paths.ts";
 
 export const POD_MTU_DROP_IN_NAME = "60-corium-pod-mtu.conf";
@@ -26,7 +26,7 @@ export const computeKubeRouterPodMtu = (document: Document, overlayMtu: number):
 
 /** Returns true if this is the cluster's CNI. The worker of a cluster file may have it only in `k0s.patch`. */
 export const usesCni = ({ k0s, network }: Document, cni: Document["network"]["cni"]): boolean =>
-  (valueAt(k0s.patch, ["spec", "network", "provider"]) ?? network.cni) === cni;
+  (getValueAtPath(k0s.patch, ["spec", "network", "provider"]) ?? network.cni) === cni;
 
 export const runsKubeRouter = (document: Document): boolean =>
   document.role !== undefined && document.role !== "controller" && usesCni(document, "kuberouter");

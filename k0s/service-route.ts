@@ -4,7 +4,7 @@
  */
 import type { Document } from "../config/document.ts";
 import { clearCidrHostBits, parseCidr } from "../config/ip.ts";
-import { valueAt } from "./merge.ts";
+import { getValueAtPath } from "../config/path.ts";
 
 /** The loopback interface's own MTU would let sockets build packets that fit no link or tunnel. */
 const ROUTE_MTU = 1280;
@@ -14,7 +14,7 @@ const ROUTE_MTU = 1280;
  * consults the table `default` only when no other route matches. The global scope keeps 127.0.0.1 from being the source.
  */
 export function buildServiceRouteArgv({ role, k0s, network }: Document): readonly string[] | undefined {
-  const range = valueAt(k0s.patch, ["spec", "network", "serviceCIDR"]) ?? network.serviceCIDR;
+  const range = getValueAtPath(k0s.patch, ["spec", "network", "serviceCIDR"]) ?? network.serviceCIDR;
   if (role === "controller" || typeof range !== "string" || parseCidr(range)?.ip.family !== 4) return undefined;
   const options = ["dev", "lo", "scope", "global", "mtu", String(ROUTE_MTU), "table", "default"];
   return ["ip", "route", "replace", clearCidrHostBits(range), ...options];

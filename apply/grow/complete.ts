@@ -1,10 +1,10 @@
 /** The steps of a growth beyond writing files: waiting until the endpoint and the node's load balancer work. */
 import type { Document } from "../../config/document.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import { isNodeLocalLbEnabled, isNodeLocalLbMissing, probeNodeLocalLb } from "../../k0s/balancer.ts";
 import { buildClusterConfig } from "../../k0s/cluster-config.ts";
 import { requestWithKubeconfig } from "../../k0s/membership/query.ts";
-import { valueAt } from "../../k0s/merge.ts";
 import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { type K0sWaitContext, restartK0sAndWait, waitForCondition } from "../../k0s/service/control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -55,7 +55,8 @@ export async function waitForNewEndpoint(context: K0sWaitContext, node: GrowingN
   const { host } = context;
   const { document, endpoint, k0sVersion } = node;
   const setting = ["spec", "network", "nodeLocalLoadBalancing", "enabled"];
-  const enablesBalancers = document.role !== "worker" && valueAt(buildClusterConfig(document, {}), setting) === true;
+  const enablesBalancers =
+    document.role !== "worker" && getValueAtPath(buildClusterConfig(document, {}), setting) === true;
   const reached = await waitForCondition(context, {
     what: `the cluster to respond at ${endpoint}`,
     timeoutMs: ENDPOINT_TIMEOUT_MS,

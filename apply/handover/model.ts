@@ -3,7 +3,8 @@
  * resulting condition.
  */
 import type { Document } from "../../config/document.ts";
-import { isMap, valueAt } from "../../k0s/merge.ts";
+import { getValueAtPath } from "../../config/path.ts";
+import { isMap } from "../../k0s/merge.ts";
 import type { KubectlGetResult, KubernetesObjectRef } from "../../k0s/objects/parse.ts";
 import { K0S_DATA_DIR, K0S_MANIFESTS_DIR } from "../../k0s/paths.ts";
 import type { CniHandoverCondition } from "../../api/records.ts";
@@ -43,7 +44,7 @@ export const handoverConditionForMode = (mode: "disabled" | "manual"): CniHandov
       };
 
 const textAt = (value: unknown, ...path: readonly string[]): string => {
-  const found = valueAt(value, path);
+  const found = getValueAtPath(value, path);
   return typeof found === "string" ? found.slice(0, MAX_STATUS_LENGTH) : "";
 };
 /** Argo CD's status values are single words, so longer values are truncated. */
@@ -76,7 +77,7 @@ export function evaluateArgoApplication(
       return found satisfies never;
   }
   const { object } = found;
-  if (valueAt(object, ["metadata", "deletionTimestamp"]) !== undefined) {
+  if (getValueAtPath(object, ["metadata", "deletionTimestamp"]) !== undefined) {
     return notReady("NotSynced", `${label} is being deleted`);
   }
   const sync = textAt(object, "status", "sync", "status") || "not yet evaluated by Argo CD";
@@ -92,10 +93,11 @@ export function evaluateArgoApplication(
 
 /** `automated: {}` enables automated sync. Newer Argo CD releases can turn it off with `enabled: false`. */
 function hasAutomatedSync(application: unknown): boolean {
-  const automated = valueAt(application, ["spec", "syncPolicy", "automated"]);
+  const automated = getValueAtPath(application, ["spec", "syncPolicy", "automated"]);
   return isMap(automated) && automated["enabled"] !== false;
 }
 
 /** Returns true while a sync operation, such as a manual one, is in progress. */
 const isSyncing = (application: unknown): boolean =>
-  isMap(valueAt(application, ["operation"])) || textAt(application, "status", "operationState", "phase") === "Running";
+  isMap(getValueAtPath(application, ["operation"])) ||
+  textAt(application, "status", "operationState", "phase") === "Running";

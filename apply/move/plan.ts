@@ -3,8 +3,8 @@ import type { Document } from "../../config/document.ts";
 import { ipRangesOverlap, parseIp, getIpFamily, isSameIpAddress } from "../../config/ip.ts";
 import { isAllowedNodeAddress } from "../../config/node-addresses.ts";
 import type { FieldChange } from "../../api/wire.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import { getVirtualIp, isDualStack, overlayNodeAddress } from "../../k0s/addresses.ts";
-import { valueAt } from "../../k0s/merge.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -175,7 +175,7 @@ function checkDocumentAllowsMove(document: Document, recorded: RecordedNodeIps):
     );
   }
   const patched = ["spec.api.address", "spec.storage.etcd.peerAddress"].find(
-    (path) => valueAt(document.k0s.patch, path.split(".")) !== undefined,
+    (path) => getValueAtPath(document.k0s.patch, path.split(".")) !== undefined,
   );
   if (patched === undefined || document.role === "worker") return undefined;
   return refuseMove(
@@ -216,7 +216,7 @@ function checkTargetAddress(
 /** Returns the endpoint that workers and kubeconfigs use for a controller, or undefined if they use its own address. */
 export function controllerEndpointOf({ role, cluster, k0s }: Document): string | undefined {
   if (role === "worker") return undefined;
-  const patched = valueAt(k0s.patch, ["spec", "api", "externalAddress"]);
+  const patched = getValueAtPath(k0s.patch, ["spec", "api", "externalAddress"]);
   return typeof patched === "string" && patched !== "" ? patched : cluster.endpoint;
 }
 

@@ -1,7 +1,7 @@
 /** Converts between a grant and its ClusterRoleBinding. Other releases read these too, so fields may only be added. */
 import { z } from "zod";
+import { getValueAtPath } from "../../config/path.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { valueAt } from "../merge.ts";
 import { formatGrantSubject, type GrantRecord } from "./model.ts";
 
 /** The key of both the label that selects the bindings and the annotation that describes each. */
@@ -36,12 +36,12 @@ export function buildGrantBinding(grant: GrantRecord): object {
 
 /** A binding with a damaged annotation still gives access, so it is returned too and can be revoked by its ID. */
 export function parseGrantBinding(binding: unknown): GrantRecord | undefined {
-  const name = valueAt(binding, ["metadata", "name"]);
+  const name = getValueAtPath(binding, ["metadata", "name"]);
   if (typeof name !== "string" || !name.startsWith(NAME_PREFIX)) return undefined;
-  const annotation = parseJson(String(valueAt(binding, ["metadata", "annotations", GRANT_KEY])));
+  const annotation = parseJson(String(getValueAtPath(binding, ["metadata", "annotations", GRANT_KEY])));
   return {
     id: name.slice(NAME_PREFIX.length),
-    role: valueAt(binding, ["roleRef", "name"]) === CLUSTER_ROLES.view ? "view" : "admin",
+    role: getValueAtPath(binding, ["roleRef", "name"]) === CLUSTER_ROLES.view ? "view" : "admin",
     ...(annotationSchema.safeParse(annotation).data ?? { user: "?", issuedBy: "?", certificates: [] }),
   };
 }

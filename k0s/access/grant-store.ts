@@ -1,5 +1,6 @@
 /** Keeps the grants of revocable kubeconfigs in the cluster. Runs on a controller. Listing starts no program. */
 import { stringify } from "yaml";
+import { getValueAtPath } from "../../config/path.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -8,7 +9,6 @@ import { Secret } from "../../lib/core/secret.ts";
 import { issueClusterClientCert } from "../../lib/pki/issue-joining.ts";
 import { runK0sCommand } from "../call.ts";
 import { requestWithKubeconfig } from "../membership/query.ts";
-import { valueAt } from "../merge.ts";
 import { ADMIN_KUBECONFIG_PATH, K0S_DATA_DIR } from "../paths.ts";
 import { describeK0sFailure } from "../service/control.ts";
 import { buildGrantBinding, formatBindingName, GRANT_KEY, parseGrantBinding } from "./binding.ts";
@@ -28,7 +28,7 @@ export const createGrantStore = (host: Host): GrantStore => ({
   async list() {
     const listed = await callBindingsApi(host, `?labelSelector=${encodeURIComponent(GRANT_KEY)}`);
     if (!listed.ok) return listed;
-    const items = valueAt(listed.value, ["items"]);
+    const items = getValueAtPath(listed.value, ["items"]);
     if (!Array.isArray(items)) return fail("kubernetes", "the Kubernetes API did not return a list");
     return ok(items.flatMap((item) => parseGrantBinding(item) ?? []));
   },
@@ -101,7 +101,7 @@ async function callBindingsApi(host: Host, query: string, created?: object): Pro
   const { status, body } = response.value;
   const json = parseJson(new TextDecoder().decode(body));
   if (status === 200 || status === 201) return ok(json);
-  const message = valueAt(json, ["message"]);
+  const message = getValueAtPath(json, ["message"]);
   const reason = typeof message === "string" ? `: ${message}` : "";
   return fail("kubernetes", `the Kubernetes API responded with status ${status}${reason}`);
 }

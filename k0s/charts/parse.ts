@@ -1,10 +1,11 @@
 /** The state of a Helm release according to k0s's Chart object. A failing release never stops k0s itself. */
 import { parse } from "yaml";
+import { getValueAtPath } from "../../config/path.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { redactKnownSecrets } from "../fill.ts";
-import { isMap, valueAt } from "../merge.ts";
+import { isMap } from "../merge.ts";
 import type { KubectlGetResult, KubernetesObjectRef } from "../objects/parse.ts";
 import { findSecretLikeValues } from "../secret-like.ts";
 
@@ -78,7 +79,9 @@ export type ChartPresence =
 export function chartPresenceOf(found: KubectlGetResult): ChartPresence {
   switch (found.is) {
     case "there":
-      return { is: valueAt(found.object, ["metadata", "deletionTimestamp"]) === undefined ? "there" : "leaving" };
+      return {
+        is: getValueAtPath(found.object, ["metadata", "deletionTimestamp"]) === undefined ? "there" : "leaving",
+      };
     case "absent":
       return { is: "gone" };
     case "no-such-kind":
@@ -93,7 +96,7 @@ export function chartPresenceOf(found: KubectlGetResult): ChartPresence {
 }
 
 const textAt = (value: unknown, key: string): string => {
-  const found = valueAt(value, [key]);
+  const found = getValueAtPath(value, [key]);
   return typeof found === "string" ? found : "";
 };
 
@@ -107,7 +110,7 @@ export const isChartDeletionStuck = ({ leavingSinceMs, released, wanted }: Chart
   leavingSinceMs !== undefined && released === undefined && wanted !== undefined;
 
 function secretsOf(spec: unknown): ReadonlyMap<string, Secret> {
-  const login = findSecretLikeValues("repository", valueAt(spec, ["repository"]));
+  const login = findSecretLikeValues("repository", getValueAtPath(spec, ["repository"]));
   try {
     return new Map([...login, ...findSecretLikeValues("values", parse(textAt(spec, "values"), { uniqueKeys: false }))]);
   } catch {
@@ -120,8 +123,8 @@ export const hashChartValues = (values: string): string => sha256Of(values.trim(
 
 /** A damaged annotation matches no status, so its pause is lifted. */
 function pauseOf(metadata: unknown): UpgradePause {
-  const pause = parseJson(textAt(valueAt(metadata, ["annotations"]), PAUSE_ANNOTATION));
-  const revision = Number(valueAt(pause, ["revision"]) ?? -1);
+  const pause = parseJson(textAt(getValueAtPath(metadata, ["annotations"]), PAUSE_ANNOTATION));
+  const revision = Number(getValueAtPath(pause, ["revision"]) ?? -1);
   return {
     cause: textAt(pause, "cause"),
     updated: textAt(pause, "updated"),
@@ -132,7 +135,7 @@ function pauseOf(metadata: unknown): UpgradePause {
 
 function chartState(item: Readonly<Record<string, unknown>>): ChartState {
   const { spec, status, metadata } = item;
-  const revision = valueAt(status, ["revision"]);
+  const revision = getValueAtPath(status, ["revision"]);
   const error = textAt(status, "error");
   const [wanted, released, timeout] = [releaseAt(spec), releaseAt(status), textAt(spec, "timeout")];
   const leavingSinceMs = Date.parse(textAt(metadata, "deletionTimestamp"));
@@ -160,7 +163,7 @@ function chartState(item: Readonly<Record<string, unknown>>): ChartState {
  * other output.
  */
 export function parseChartStates(stdout: string): ReadonlyMap<string, ChartState> | undefined {
-  const items = valueAt(parseJson(stdout), ["items"]);
+  const items = getValueAtPath(parseJson(stdout), ["items"]);
   if (!Array.isArray(items)) return undefined;
   return new Map(
     items

@@ -1,6 +1,7 @@
 /** Pure logic that decides whether Helm has finished with an add-on after a change. */
 import { parse } from "yaml";
-import { isMap, valueAt } from "../merge.ts";
+import { getValueAtPath } from "../../config/path.ts";
+import { isMap } from "../merge.ts";
 import { type ChartState, hashChartValues, type HelmRelease, PAUSED_CHART_PREFIX } from "./parse.ts";
 import { isOtherChartVersion } from "./model.ts";
 import { helmTimeoutMs } from "./pending.ts";
@@ -36,7 +37,7 @@ const unindent = (text: string): string =>
 
 /** Returns the charts that a ClusterConfig requests, by name. */
 export function parseConfiguredCharts(config: unknown): ReadonlyMap<string, ConfiguredChartSpec> {
-  const charts = valueAt(config, ["spec", "extensions", "helm", "charts"]);
+  const charts = getValueAtPath(config, ["spec", "extensions", "helm", "charts"]);
   return new Map(
     (Array.isArray(charts) ? charts : []).filter(isMap).map((chart) => {
       const name = textOf(chart["name"]);

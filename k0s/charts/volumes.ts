@@ -1,6 +1,6 @@
 /** A volume claim of a Helm release, and what happens to it when the release is uninstalled. */
+import { getValueAtPath } from "../../config/path.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { valueAt } from "../merge.ts";
 import type { HelmRelease } from "./parse.ts";
 
 export interface HelmReleaseVolume {
@@ -17,7 +17,7 @@ export interface HelmReleaseVolume {
 
 /** Returns the items from `k0s kubectl get KIND -o json`, or undefined for any other output. */
 export function parseKubectlListItems(stdout: string): readonly unknown[] | undefined {
-  const items = valueAt(parseJson(stdout), ["items"]);
+  const items = getValueAtPath(parseJson(stdout), ["items"]);
   return Array.isArray(items) ? items : undefined;
 }
 
@@ -31,7 +31,7 @@ export function findHelmReleaseVolumes(
   volumes: readonly unknown[],
 ): readonly HelmReleaseVolume[] {
   return claims.flatMap((claim): HelmReleaseVolume[] => {
-    const meta = (...path: string[]): unknown => valueAt(claim, ["metadata", ...path]);
+    const meta = (...path: string[]): unknown => getValueAtPath(claim, ["metadata", ...path]);
     const isCreatedByHelm =
       meta("annotations", "meta.helm.sh/release-name") === name &&
       meta("annotations", "meta.helm.sh/release-namespace") === namespace;
@@ -39,13 +39,13 @@ export function findHelmReleaseVolumes(
     if (!isCreatedByHelm && !(isLabelled && meta("namespace") === namespace)) return [];
     const isDeleted = isCreatedByHelm && meta("annotations", "helm.sh/resource-policy") !== "keep";
     const bound = volumes.find(
-      (each) => valueAt(each, ["metadata", "name"]) === valueAt(claim, ["spec", "volumeName"]),
+      (each) => getValueAtPath(each, ["metadata", "name"]) === getValueAtPath(claim, ["spec", "volumeName"]),
     );
     return [
       {
         claim: `${String(meta("namespace"))}/${String(meta("name"))}`,
         claimOnUninstall: isDeleted ? "deleted" : meta("ownerReferences") === undefined ? "kept" : "with-owner",
-        isRetained: valueAt(bound, ["spec", "persistentVolumeReclaimPolicy"]) === "Retain",
+        isRetained: getValueAtPath(bound, ["spec", "persistentVolumeReclaimPolicy"]) === "Retain",
       },
     ];
   });

@@ -1,5 +1,6 @@
 /** Pure logic that names what Helm is waiting for. Helm itself only reports that its time ran out. */
-import { isMap, valueAt } from "../merge.ts";
+import { getValueAtPath } from "../../config/path.ts";
+import { isMap } from "../merge.ts";
 import { listPodClaims } from "../volumes/pod-claims.ts";
 
 /** The objects in a release's namespace. */
@@ -18,12 +19,12 @@ const MAX_DETAIL_LENGTH = 160;
 const PULL_FAILURES = new Set(["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"]);
 
 function textAt(object: unknown, ...path: string[]): string {
-  const value = valueAt(object, path);
+  const value = getValueAtPath(object, path);
   return typeof value === "string" ? value : "";
 }
 
 function listAt(object: unknown, ...path: string[]): readonly unknown[] {
-  const value = valueAt(object, path);
+  const value = getValueAtPath(object, path);
   return Array.isArray(value) ? value : [];
 }
 
@@ -55,7 +56,7 @@ const isActive = (pod: unknown): boolean =>
   textAt(pod, "metadata", "deletionTimestamp") === "" && textAt(pod, "status", "phase") !== "Succeeded";
 
 function selects(workload: unknown, pod: unknown): boolean {
-  const labels = valueAt(workload, ["spec", "selector", "matchLabels"]);
+  const labels = getValueAtPath(workload, ["spec", "selector", "matchLabels"]);
   return (
     isMap(labels) && Object.entries(labels).every(([key, value]) => textAt(pod, "metadata", "labels", key) === value)
   );

@@ -1,10 +1,10 @@
 /** Calls this node's etcd member through its JSON gateway, with the client certificate that k0s creates for the API server. */
+import { getValueAtPath } from "../../config/path.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host, HttpRequest } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { valueAt } from "../merge.ts";
 import { K0S_DATA_DIR } from "../paths.ts";
 
 export const LOCAL_ETCD_URL = "https://127.0.0.1:2379";
@@ -40,7 +40,7 @@ export async function requestLocalEtcd(
   if (!response.ok) return fail("etcd", `failed to query etcd: ${response.error.message}`);
   const text = new TextDecoder().decode(response.value.body);
   if (response.value.status === 200) return ok(text);
-  const message = valueAt(parseJson(text), ["message"]);
+  const message = getValueAtPath(parseJson(text), ["message"]);
   const reason = (typeof message === "string" ? message : text).trim().slice(0, 200);
   return fail("etcd", `etcd ${action} failed with status ${response.value.status}: ${reason}`);
 }

@@ -1,11 +1,11 @@
 /** A ConfigMap records in the cluster which stack was handed over, for controllers that join later. */
+import { getValueAtPath } from "../../config/path.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isDnsLabel } from "../../config/names.ts";
 import { runK0sCommand } from "../call.ts";
-import { valueAt } from "../merge.ts";
 import { describeK0sFailure } from "../service/control.ts";
 
 const METADATA = { name: "corium-handover", namespace: "kube-system" } as const;
@@ -14,7 +14,7 @@ export const CNI_HANDOVER_CONFIGMAP_API_PATH = `/api/v1/namespaces/${METADATA.na
 
 /** Returns the name of the stack in the ConfigMap, or undefined if it has no valid one. */
 export function parseHandoverStackName(json: string): string | undefined {
-  const stack = valueAt(parseJson(json), ["data", "stack"]);
+  const stack = getValueAtPath(parseJson(json), ["data", "stack"]);
   return typeof stack === "string" && isDnsLabel(stack) ? stack : undefined;
 }
 

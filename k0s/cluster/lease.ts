@@ -3,12 +3,12 @@
  * process, so the Lease survives the holder's reboot and any controller can renew or release it. Expiry is checked
  * against the clock of the controller that handles the request.
  */
+import { getValueAtPath } from "../../config/path.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { runK0sCommand } from "../call.ts";
-import { valueAt } from "../merge.ts";
 import { describeK0sFailure } from "../service/control.ts";
 import {
   type FailedNodeTrialBoot,
@@ -145,12 +145,12 @@ export async function readUpgradeLeaseRecord(host: LeaseHost): Promise<Result<Ve
       : fail("kubernetes", `failed to read the Lease ${UPGRADE_LEASE_NAME}: ${describeK0sFailure(result)}`);
   }
   const object = parseJson(result.stdout);
-  const resourceVersion = valueAt(object, ["metadata", "resourceVersion"]);
+  const resourceVersion = getValueAtPath(object, ["metadata", "resourceVersion"]);
   if (typeof resourceVersion !== "string")
     return fail("kubernetes", "failed to parse the output of k0s kubectl get lease");
-  const spec = (key: string): unknown => valueAt(object, ["spec", key]);
+  const spec = (key: string): unknown => getValueAtPath(object, ["spec", key]);
   const holder = spec("holderIdentity");
-  const annotation = (key: string): unknown => valueAt(object, ["metadata", "annotations", key]);
+  const annotation = (key: string): unknown => getValueAtPath(object, ["metadata", "annotations", key]);
   const renewedMs = Date.parse(String(spec("renewTime")));
   const untilMs = renewedMs + Number(spec("leaseDurationSeconds")) * 1000;
   const isHeld = typeof holder === "string" && holder !== "" && untilMs > host.clock.nowMs();

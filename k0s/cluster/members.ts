@@ -1,5 +1,6 @@
 /** An etcd member as `k0s etcd member-list` prints it. */
-import { isMap, valueAt } from "../merge.ts";
+import { getValueAtPath } from "../../config/path.ts";
+import { isMap } from "../merge.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 export interface EtcdMember {
@@ -14,7 +15,7 @@ export const etcdQuorumSize = (size: number): number => Math.floor(size / 2) + 1
 
 /** Parses `k0s etcd member-list` into members sorted by name. Returns undefined for any other output. */
 export function parseEtcdMembers(stdout: string): readonly EtcdMember[] | undefined {
-  const listed = valueAt(parseJson(stdout), ["members"]);
+  const listed = getValueAtPath(parseJson(stdout), ["members"]);
   // The responding controller is itself a member, so an empty list is invalid. Accepting it would allow changes that
   // are safe only for a lone controller.
   if (!isMap(listed) || Object.keys(listed).length === 0) return undefined;

@@ -1,6 +1,6 @@
 /** Parses the controllers' Leases to find the leader and the controllers that are alive. */
+import { getValueAtPath } from "../../config/path.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { valueAt } from "../merge.ts";
 
 /** Each controller renews its own Lease, named with this prefix and its hostname. */
 const CONTROLLER_LEASE_PREFIX = "k0s-ctrl-";
@@ -34,10 +34,10 @@ export function parseControllerHeartbeats(stdout: string): ReadonlyMap<string, s
 function parseHeldLeases(
   stdout: string,
 ): readonly { readonly name: string; readonly holder: string; readonly version: string }[] {
-  const items = valueAt(parseJson(stdout), ["items"]);
+  const items = getValueAtPath(parseJson(stdout), ["items"]);
   return (Array.isArray(items) ? items : []).flatMap((item: unknown) => {
-    const holder = valueAt(item, ["spec", "holderIdentity"]);
-    const metadata = (key: string): string => String(valueAt(item, ["metadata", key]));
+    const holder = getValueAtPath(item, ["spec", "holderIdentity"]);
+    const metadata = (key: string): string => String(getValueAtPath(item, ["metadata", key]));
     if (typeof holder !== "string" || holder === "") return [];
     return [{ name: metadata("name"), holder, version: metadata("resourceVersion") }];
   });

@@ -5,11 +5,11 @@
  */
 import { valid } from "semver";
 import { z } from "zod";
+import { getValueAtPath } from "../../config/path.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { valueAt } from "../merge.ts";
 import { callNodesApi } from "../nodes/api.ts";
 import { CORDONED_BY_ANNOTATION, isNodeReady } from "../nodes/parse.ts";
 import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH } from "../paths.ts";
@@ -47,7 +47,7 @@ const responseSchema = z.discriminatedUnion("state", [
 /** Parses the upgrade request on a Node object. Invalid fields count as absent. */
 function parseRequestingNode(node: unknown): UpgradeRequestingNode {
   const text = (...path: readonly string[]): string => {
-    const found = valueAt(node, ["metadata", ...path]);
+    const found = getValueAtPath(node, ["metadata", ...path]);
     return typeof found === "string" ? found : "";
   };
   return {
@@ -113,7 +113,7 @@ export async function listUpgradeRequestingNodes(
     `?labelSelector=${encodeURIComponent(`${REQUEST_LABEL}=asked`)}`,
   );
   if (!found.ok) return found;
-  const items = valueAt(found.value, ["items"]);
+  const items = getValueAtPath(found.value, ["items"]);
   return ok(Array.isArray(items) ? items.map(parseRequestingNode) : []);
 }
 

@@ -1,10 +1,10 @@
 /** Inspects the datastore through this controller's API server, which works for both etcd and SQLite. */
+import { getValueAtPath } from "../../config/path.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { requestWithKubeconfig } from "../membership/query.ts";
-import { valueAt } from "../merge.ts";
 import { ADMIN_KUBECONFIG_PATH } from "../paths.ts";
 import { type ResourceSize, parseResourceSizes } from "./parse.ts";
 
@@ -35,7 +35,7 @@ export async function writeTestLease(host: Host): Promise<Result<void, AppError>
   if (!response.ok) return failWith(response.error.message);
   const { status, body } = response.value;
   if (status === 200 || status === 201) return ok(undefined);
-  const message = valueAt(parseJson(new TextDecoder().decode(body)), ["message"]);
+  const message = getValueAtPath(parseJson(new TextDecoder().decode(body)), ["message"]);
   return failWith(typeof message === "string" ? message : `status ${status}`);
 }
 

@@ -1,7 +1,7 @@
 /** Selects the images of k0s that a node needs, and compares them with the images in its bundles. */
 import type { Document } from "../../config/document.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import { buildClusterConfig } from "../cluster-config.ts";
-import { valueAt } from "../merge.ts";
 
 /** A node that runs pods, and the `spec` of its cluster's k0s configuration. */
 export interface ImageConsumer {
@@ -17,7 +17,7 @@ interface Component {
 
 const BALANCER = "spec.network.nodeLocalLoadBalancing";
 
-const readSetting = ({ spec }: ImageConsumer, path: string): unknown => valueAt({ spec }, path.split("."));
+const readSetting = ({ spec }: ImageConsumer, path: string): unknown => getValueAtPath({ spec }, path.split("."));
 
 function readText(node: ImageConsumer, path: string): string | undefined {
   const value = readSetting(node, path);

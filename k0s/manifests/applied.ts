@@ -1,7 +1,7 @@
 /** Decides whether k0s has applied the current version of a manifest object to the cluster. */
 import { isDeepStrictEqual } from "node:util";
+import { getValueAtPath } from "../../config/path.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { valueAt } from "../merge.ts";
 import type { ManifestObject } from "../objects/batch.ts";
 
 /** The annotation in which k0s stores the manifest that it last applied to an object. */
@@ -12,8 +12,9 @@ const LAST_APPLIED_ANNOTATION = "k0s.k0sproject.io/last-applied-configuration";
  * existing object counts.
  */
 export function isManifestObjectApplied({ whole }: ManifestObject, liveObject: unknown, isSettled: boolean): boolean {
-  if (liveObject === undefined || valueAt(liveObject, ["metadata", "deletionTimestamp"]) !== undefined) return false;
-  const last = valueAt(liveObject, ["metadata", "annotations", LAST_APPLIED_ANNOTATION]);
+  if (liveObject === undefined || getValueAtPath(liveObject, ["metadata", "deletionTimestamp"]) !== undefined)
+    return false;
+  const last = getValueAtPath(liveObject, ["metadata", "annotations", LAST_APPLIED_ANNOTATION]);
   return isSettled || (typeof last === "string" && isDeepStrictEqual(parseJson(last), toJsonValue(whole)));
 }
 

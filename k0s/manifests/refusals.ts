@@ -2,10 +2,10 @@
  * k0s's log entry about a manifest stack that it cannot apply. k0s tries each stack ten times in a minute, then stays
  * silent and idle until one of its files changes.
  */
+import { getValueAtPath } from "../../config/path.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { redactKnownSecrets } from "../fill.ts";
-import { valueAt } from "../merge.ts";
 import { apiKindKey, parseUnknownKubernetesKinds, formatObjectName, type ManifestObject } from "../objects/batch.ts";
 import { findSecretLikeValues } from "../secret-like.ts";
 
@@ -56,7 +56,7 @@ function secretsOf(object: ManifestObject): ReadonlyMap<string, Secret> {
   if (kind !== "Secret") return findSecretLikeValues(formatObjectName(object), whole);
   return findSecretLikeValues(
     formatObjectName(object),
-    [valueAt(whole, ["data"]), valueAt(whole, ["stringData"])],
+    [getValueAtPath(whole, ["data"]), getValueAtPath(whole, ["stringData"])],
     true,
   );
 }

@@ -1,11 +1,11 @@
 /** Reads and patches Nodes directly through the Kubernetes API, without starting a program. */
+import { getValueAtPath } from "../../config/path.ts";
 import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { requestWithKubeconfig } from "../membership/query.ts";
-import { valueAt } from "../merge.ts";
 import { MAX_NODE_LIST_BYTES } from "./drain.ts";
 
 const TIMEOUT_MS = 15_000;
@@ -30,7 +30,7 @@ export async function callNodesApi(
   const { status, body } = response.value;
   const json = parseJson(new TextDecoder().decode(body));
   if (status === 200) return ok(json);
-  const apiMessage = valueAt(json, ["message"]);
+  const apiMessage = getValueAtPath(json, ["message"]);
   return fail(
     ERROR_CODES[status] ?? "kubernetes",
     `the Kubernetes API responded with status ${status}${typeof apiMessage === "string" ? `: ${apiMessage}` : ""}`,

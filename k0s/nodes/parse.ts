@@ -1,6 +1,7 @@
 /** Parses kubectl's output for nodes, disruption budgets, pods and drains. */
+import { getValueAtPath } from "../../config/path.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { isMap, valueAt } from "../merge.ts";
+import { isMap } from "../merge.ts";
 import type {
   BlockingDisruptionBudget,
   ClusterNode,
@@ -17,14 +18,14 @@ export const UPGRADE_CORDON_SUFFIX = ", for an upgrade";
 
 function itemsOf(stdout: string): readonly unknown[] | undefined {
   const value = parseJson(stdout);
-  const items = valueAt(value, ["items"]);
+  const items = getValueAtPath(value, ["items"]);
   if (Array.isArray(items)) return items;
   // kubectl prints one object, not a list, for one name.
   return isMap(value) && typeof value["kind"] === "string" ? [value] : undefined;
 }
 
 const textAt = (value: unknown, path: readonly string[]): string => {
-  const found = valueAt(value, path);
+  const found = getValueAtPath(value, path);
   return typeof found === "string" ? found : "";
 };
 
@@ -34,7 +35,7 @@ const nameOf = (item: unknown): NamespacedName => ({
 });
 
 export function isNodeReady(item: unknown): boolean {
-  const conditions = valueAt(item, ["status", "conditions"]);
+  const conditions = getValueAtPath(item, ["status", "conditions"]);
   const ready = (Array.isArray(conditions) ? conditions : []).find((one) => textAt(one, ["type"]) === "Ready");
   return textAt(ready, ["status"]) === "True";
 }
@@ -48,7 +49,7 @@ export function parseClusterNodes(stdout: string): readonly ClusterNode[] | unde
     return {
       name: nameOf(item).name,
       isReady: isNodeReady(item),
-      isCordoned: valueAt(item, ["spec", "unschedulable"]) === true,
+      isCordoned: getValueAtPath(item, ["spec", "unschedulable"]) === true,
       isOurs: cordonedBy !== "",
       ...(cordonedBy.endsWith(UPGRADE_CORDON_SUFFIX) ? { isForUpgrade: true } : {}),
       ...(machineId === "" ? {} : { machineId }),
@@ -60,20 +61,20 @@ export function parseClusterNodes(stdout: string): readonly ClusterNode[] | unde
 /** Parses `kubectl get pdb -A -o json` and returns the budgets that currently allow no evictions. */
 export function parseBlockingBudgets(stdout: string): readonly BlockingDisruptionBudget[] {
   return (itemsOf(stdout) ?? []).flatMap((item) => {
-    if (valueAt(item, ["status", "disruptionsAllowed"]) !== 0) return [];
+    if (getValueAtPath(item, ["status", "disruptionsAllowed"]) !== 0) return [];
     const [healthy, expected, wanted] = ["currentHealthy", "expectedPods", "desiredHealthy"].map((key) => {
-      const count = valueAt(item, ["status", key]);
+      const count = getValueAtPath(item, ["status", key]);
       return typeof count === "number" ? String(count) : "?";
     });
     const state = `${healthy} of ${expected} healthy, ${wanted} required`;
-    return [{ ...nameOf(item), selector: valueAt(item, ["spec", "selector"]), state }];
+    return [{ ...nameOf(item), selector: getValueAtPath(item, ["spec", "selector"]), state }];
   });
 }
 
 /** Parses `kubectl get pods -n NAMESPACE NAME… -o json`. */
 export function parsePods(stdout: string): readonly LabelledPod[] {
   return (itemsOf(stdout) ?? []).map((item) => {
-    const labels = valueAt(item, ["metadata", "labels"]);
+    const labels = getValueAtPath(item, ["metadata", "labels"]);
     const pairs = Object.entries(isMap(labels) ? labels : {}).map(([key, value]) => [key, String(value)] as const);
     return { ...nameOf(item), labels: Object.fromEntries(pairs) };
   });
@@ -90,7 +91,7 @@ export function matchesLabelSelector(selector: unknown, labels: Readonly<Record<
   const expressions = selector["matchExpressions"];
   return (Array.isArray(expressions) ? expressions : []).every((one: unknown) => {
     const value = labels[textAt(one, ["key"])];
-    const values = valueAt(one, ["values"]);
+    const values = getValueAtPath(one, ["values"]);
     const isListed = Array.isArray(values) && value !== undefined && values.includes(value);
     switch (textAt(one, ["operator"])) {
       case "In":

@@ -1,8 +1,9 @@
 /** Parses the objects in manifests, and builds and parses the batch queries for them. */
 import { parseKubernetesManifest } from "../../config/manifest.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { isMap, valueAt } from "../merge.ts";
+import { isMap } from "../merge.ts";
 
 export interface KubernetesObjectId {
   readonly apiVersion: string;
@@ -18,13 +19,13 @@ export interface ManifestObject extends KubernetesObjectId {
 }
 
 const textAt = (value: unknown, ...path: readonly string[]): string => {
-  const found = valueAt(value, path);
+  const found = getValueAtPath(value, path);
   return typeof found === "string" ? found : "";
 };
 
 function flattenObjects(value: unknown): readonly ManifestObject[] {
   const kind = textAt(value, "kind");
-  const items = valueAt(value, ["items"]);
+  const items = getValueAtPath(value, ["items"]);
   if (kind.endsWith("List") && Array.isArray(items)) return items.flatMap(flattenObjects);
   const name = textAt(value, "metadata", "name");
   if (kind === "" || name === "") return [];
@@ -113,7 +114,7 @@ export function parseKubectlBatch(
   if (result.stdout.trim() === "") return { found: [], unknownKinds };
   const parsed = parseJson(result.stdout);
   if (!isMap(parsed)) return undefined;
-  const items = valueAt(parsed, ["items"]);
+  const items = getValueAtPath(parsed, ["items"]);
   return { found: parsed["kind"] === "List" && Array.isArray(items) ? items : [parsed], unknownKinds };
 }
 

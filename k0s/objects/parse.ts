@@ -1,6 +1,7 @@
 /** Identifies one cluster object for `k0s kubectl get RESOURCE NAME -n NAMESPACE -o json`. */
+import { getValueAtPath } from "../../config/path.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
-import { isMap, valueAt } from "../merge.ts";
+import { isMap } from "../merge.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 export interface KubernetesObjectRef {
@@ -46,7 +47,7 @@ function parseFound(name: string, stdout: string): KubectlGetResult {
   const object = parseJson(stdout);
   if (object === undefined) return { is: "unknown", why: "kubectl did not print valid JSON" };
   // The name is checked because a proxy or a wrapper may have responded with something else.
-  if (!isMap(object) || valueAt(object, ["metadata", "name"]) !== name) {
+  if (!isMap(object) || getValueAtPath(object, ["metadata", "name"]) !== name) {
     return { is: "unknown", why: "kubectl did not print the requested object" };
   }
   return { is: "there", object };

@@ -4,6 +4,7 @@
  */
 import { isIP } from "node:net";
 import type { Document, SecretSource } from "../../config/document.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import type { DiskClaim } from "../../disks/lint.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { DiskInventory, OwnedStorage, ReplacedDisk } from "../../lib/core/disk.ts";
@@ -20,7 +21,6 @@ import type { RenderedNodeConfig } from "../../render/node-config.ts";
 import type { LuksVolumeProbeResults, StorageStep } from "../storage/entry-plan.ts";
 import type { WireguardStep } from "../../wireguard/model.ts";
 import { parseJoinToken } from "../../config/token.ts";
-import { valueAt } from "../../k0s/merge.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { planK0sSteps } from "../../k0s/plan.ts";
 import { renderK0sConfig } from "../../k0s/render.ts";
@@ -305,7 +305,7 @@ function newClusterServerUrl({ cluster: { endpoint }, join, ha, k0s }: Document)
   if (endpoint === undefined || join !== undefined) return undefined;
   const vip = getVirtualIp(ha);
   if (vip !== undefined && (isIP(endpoint) === 0 || isSameIpAddress(endpoint, vip))) return undefined;
-  const port = valueAt(k0s.patch, ["spec", "api", "port"]);
+  const port = getValueAtPath(k0s.patch, ["spec", "api", "port"]);
   const server = `https://${isIP(endpoint) === 6 ? `[${endpoint}]` : endpoint}:${typeof port === "number" ? port : 6443}`;
   return URL.canParse(server) ? server : undefined;
 }

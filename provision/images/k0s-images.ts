@@ -1,5 +1,6 @@
 /** Reads what is needed to compare a node's image bundles with the images of a k0s version. */
 import type { Document } from "../../config/document.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import { readCachedImageSettings } from "../../k0s/balancer.ts";
 import {
   buildClusterSpec,
@@ -8,7 +9,7 @@ import {
   type ImageConsumer,
   withoutImageTag,
 } from "../../k0s/images/select.ts";
-import { deepMergeK0sConfig, valueAt } from "../../k0s/merge.ts";
+import { deepMergeK0sConfig } from "../../k0s/merge.ts";
 import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
 import { readImageRelease } from "../../lib/bundle/read-release.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
@@ -51,14 +52,17 @@ export async function readImageConsumer(
   if (document.role !== "worker") return { document, spec };
   const { balancer, pauseImage } = await readCachedImageSettings(host);
   const names = bundled.map(withoutImageTag);
-  const cached = valueAt(pauseImage, ["image"]);
+  const cached = getValueAtPath(pauseImage, ["image"]);
   const pause = typeof cached === "string" ? cached : names.findLast((name) => name.endsWith("/k0sproject/pause"));
   const repository = /^(?!quay\.io\/k0sproject\/)(.+)\/k0sproject\/pause$/.exec(pause ?? "")?.[1];
   // A custom CNI may replace kube-proxy.
   const disabled =
-    valueAt(spec, ["network", "provider"]) === "custom" && !names.some((name) => name.endsWith("/kube-proxy"));
+    getValueAtPath(spec, ["network", "provider"]) === "custom" && !names.some((name) => name.endsWith("/kube-proxy"));
   // The balancer's image is left out, because it is that of the running k0s.
-  const nodeLocalLoadBalancing = { enabled: valueAt(balancer, ["enabled"]), type: valueAt(balancer, ["type"]) };
+  const nodeLocalLoadBalancing = {
+    enabled: getValueAtPath(balancer, ["enabled"]),
+    type: getValueAtPath(balancer, ["type"]),
+  };
   const known = { images: { repository }, network: { kubeProxy: { disabled }, nodeLocalLoadBalancing } };
   return { document, spec: deepMergeK0sConfig(spec, known) };
 }

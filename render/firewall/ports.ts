@@ -1,8 +1,8 @@
 /** The incoming traffic that a node needs. The firewall's rules and docs/reference/ports.md both come from this table. */
 import { API_PORT } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import { buildClusterConfig } from "../../k0s/cluster-config.ts";
-import { valueAt } from "../../k0s/merge.ts";
 
 export type TrafficSource = "operators" | "members" | "anyone";
 
@@ -10,13 +10,15 @@ export type TrafficSource = "operators" | "members" | "anyone";
 const NODE_KINDS = {
   "every node": () => true,
   controllers: ({ role }) => role !== "worker",
-  "controllers with etcd": ({ role }, spec) => role !== "worker" && valueAt(spec, ["storage", "type"]) === "etcd",
-  "controllers with `ha`": (_, spec) => valueAt(spec, ["network", "controlPlaneLoadBalancing", "enabled"]) === true,
+  "controllers with etcd": ({ role }, spec) =>
+    role !== "worker" && getValueAtPath(spec, ["storage", "type"]) === "etcd",
+  "controllers with `ha`": (_, spec) =>
+    getValueAtPath(spec, ["network", "controlPlaneLoadBalancing", "enabled"]) === true,
   "nodes with pods": ({ role }) => role !== "controller",
   // A worker takes its CNI from the cluster, so its own document need not name it.
   "workers, and nodes with pods and Calico": ({ role }, spec) =>
-    role === "worker" || (role !== "controller" && valueAt(spec, ["network", "provider"]) === "calico"),
-  "nodes with `cni: custom`": (_, spec) => valueAt(spec, ["network", "provider"]) === "custom",
+    role === "worker" || (role !== "controller" && getValueAtPath(spec, ["network", "provider"]) === "calico"),
+  "nodes with `cni: custom`": (_, spec) => getValueAtPath(spec, ["network", "provider"]) === "custom",
   "nodes with an overlay": ({ wireguard }) => wireguard.length > 0,
 } satisfies Record<string, (document: Document, spec: unknown) => boolean>;
 
@@ -136,7 +138,7 @@ export const INCOMING_TRAFFIC: readonly IncomingTraffic[] = [
 ];
 
 /** Returns the `spec` of k0s's configuration, with `k0s.patch` applied. */
-export const readK0sSpec = (document: Document): unknown => valueAt(buildClusterConfig(document, {}), ["spec"]);
+export const readK0sSpec = (document: Document): unknown => getValueAtPath(buildClusterConfig(document, {}), ["spec"]);
 
 export const listTrafficOfNode = (document: Document, spec: unknown): readonly IncomingTraffic[] =>
   INCOMING_TRAFFIC.filter(({ on }) => NODE_KINDS[on](document, spec));
@@ -148,6 +150,6 @@ export function resolvePorts(
   spec: unknown,
 ): readonly number[] {
   if (port === "listenPort") return wireguard.flatMap(({ listenPort }) => listenPort ?? []);
-  const patched = k0sField === undefined ? undefined : valueAt(spec, k0sField);
+  const patched = k0sField === undefined ? undefined : getValueAtPath(spec, k0sField);
   return [typeof patched === "number" && Number.isInteger(patched) && patched > 0 && patched < 65536 ? patched : port];
 }

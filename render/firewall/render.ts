@@ -4,9 +4,9 @@
  */
 import type { Document } from "../../config/document.ts";
 import { clearCidrHostBits, isIpv6LinkLocal, normalizeIp, parseCidr, parseIp } from "../../config/ip.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import { isFirewallGroup } from "../../config/schema/firewall.ts";
 import { getVirtualIp, kubeletNodeIps } from "../../k0s/addresses.ts";
-import { valueAt } from "../../k0s/merge.ts";
 import { runsKubeRouter, usesCni } from "../../k0s/pod-network.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { UPLINK_BRIDGE_GROUP } from "../network.ts";
@@ -125,7 +125,7 @@ function listOverlayAddresses({ wireguard, ha }: Document): readonly string[] {
 
 /** Returns the IPv4 and IPv6 ranges of pods or services. A patch is free-form, so only valid ranges are taken from it. */
 function listClusterRanges(spec: unknown, field: "podCIDR" | "serviceCIDR"): readonly string[] {
-  return [valueAt(spec, ["network", field]), valueAt(spec, ["network", "dualStack", `IPv6${field}`])]
+  return [getValueAtPath(spec, ["network", field]), getValueAtPath(spec, ["network", "dualStack", `IPv6${field}`])]
     .flatMap((value) => (typeof value === "string" && parseCidr(value) !== undefined ? value : []))
     .map((range) => normalizeIp(clearCidrHostBits(range)));
 }

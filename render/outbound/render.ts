@@ -4,9 +4,9 @@
  */
 import type { Document } from "../../config/document.ts";
 import { clearCidrHostBits, parseCidr } from "../../config/ip.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import { parseJoinToken } from "../../config/token.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
-import { valueAt } from "../../k0s/merge.ts";
 import { SYSTEMD_UNIT_DIRECTORY } from "../../k0s/paths.ts";
 import type { ProxySettings } from "../../lib/core/ports.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
@@ -61,7 +61,7 @@ export function renderProxyAndTrustFiles(document: Document): readonly RenderedF
  * is not added.
  */
 function listProxyExceptions({ proxy, cluster, network, join, ha, wireguard, k0s }: Document): readonly string[] {
-  const patched = (...path: readonly string[]): unknown => valueAt(k0s.patch, ["spec", ...path]);
+  const patched = (...path: readonly string[]): unknown => getValueAtPath(k0s.patch, ["spec", ...path]);
   const server = join?.token === undefined ? undefined : parseJoinToken(join.token)?.server;
   const clusterExceptions = [
     "localhost",

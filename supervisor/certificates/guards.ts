@@ -1,10 +1,10 @@
 /** Checks that an automatic restart of k0s would renew its certificates, change nothing else, and keep etcd's quorum. */
 import type { ConfigReason } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import { readChartStates } from "../../k0s/charts/query.ts";
 import { readEtcdMembers, readNodeLeasesJson } from "../../k0s/cluster/query.ts";
 import { checkOtherControllersAlive } from "../../k0s/cluster/spare.ts";
-import { valueAt } from "../../k0s/merge.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -69,10 +69,10 @@ export async function checkOtherControllers(host: Host, name: string): Promise<R
   const members = await readEtcdMembers(host);
   if (!members.ok) return members;
   const peers = members.value.map((member) => member.name.toLowerCase()).filter((peer) => peer !== name);
-  const items = valueAt(parseJson(leases.value), ["items"]);
+  const items = getValueAtPath(parseJson(leases.value), ["items"]);
   const behind = peers.find((peer) => {
-    const isOfPeer = (item: unknown): boolean => valueAt(item, ["metadata", "name"]) === `k0s-ctrl-${peer}`;
-    const renewTime = valueAt(Array.isArray(items) ? items.find(isOfPeer) : undefined, ["spec", "renewTime"]);
+    const isOfPeer = (item: unknown): boolean => getValueAtPath(item, ["metadata", "name"]) === `k0s-ctrl-${peer}`;
+    const renewTime = getValueAtPath(Array.isArray(items) ? items.find(isOfPeer) : undefined, ["spec", "renewTime"]);
     return Date.parse(String(renewTime)) + MAX_CLOCK_ERROR_MS < host.clock.nowMs();
   });
   if (behind === undefined) return ok(undefined);

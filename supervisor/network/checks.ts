@@ -1,9 +1,9 @@
 /** Checks the way from the node to its cluster. The results are ordered so that the first failure explains the others. */
 import type { NetworkCheck } from "../../api/network.ts";
 import type { Document } from "../../config/document.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import { getVirtualIp } from "../../k0s/addresses.ts";
 import { parseKubeconfigCredentials } from "../../k0s/membership/parse.ts";
-import { valueAt } from "../../k0s/merge.ts";
 import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
@@ -105,7 +105,7 @@ async function checkEndpoint(host: Host, document: Document | undefined): Promis
 
 async function findApiServer({ files }: Host, { cluster, ha, k0s }: Document): Promise<string | undefined> {
   const name = cluster.endpoint ?? getVirtualIp(ha);
-  const port = Number(valueAt(k0s.patch, ["spec", "api", "port"]) ?? 6443);
+  const port = Number(getValueAtPath(k0s.patch, ["spec", "api", "port"]) ?? 6443);
   if (name !== undefined) return `https://${formatNodeAddress({ host: name, port })}`;
   for (const path of [KUBELET_KUBECONFIG_PATH, ADMIN_KUBECONFIG_PATH]) {
     const text = await files.readText(path);

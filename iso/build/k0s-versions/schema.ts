@@ -1,6 +1,7 @@
 /** Derives k0s/cluster-config.schema.json from the CRD that a k0s binary embeds. */
 import { parse } from "yaml";
-import { isMap, type PlainMap, valueAt } from "../../../k0s/merge.ts";
+import { getValueAtPath } from "../../../config/path.ts";
+import { isMap, type PlainMap } from "../../../k0s/merge.ts";
 import { BuildError } from "../run.ts";
 import { SCHEMA_RULES } from "./schema-rules.ts";
 
@@ -13,10 +14,14 @@ export function extractClusterConfigCrd(binary: Buffer): PlainMap {
   const name = binary.indexOf(CRD_NAME_LINE);
   const end = binary.indexOf(LINE_AFTER_SCHEMA, name);
   const text = name < 0 || end < 0 ? "" : binary.toString("utf8", name + CRD_NAME_LINE.length, end);
-  const versions = valueAt(parse(text, { logLevel: "silent" }), ["spec", "versions"]);
+  const versions = getValueAtPath(parse(text, { logLevel: "silent" }), ["spec", "versions"]);
   const first: unknown = Array.isArray(versions) ? versions[0] : undefined;
-  const schema = valueAt(first, ["schema", "openAPIV3Schema"]);
-  if (valueAt(first, ["name"]) !== "v1beta1" || !isMap(schema) || !isMap(valueAt(schema, ["properties", "spec"])))
+  const schema = getValueAtPath(first, ["schema", "openAPIV3Schema"]);
+  if (
+    getValueAtPath(first, ["name"]) !== "v1beta1" ||
+    !isMap(schema) ||
+    !isMap(getValueAtPath(schema, ["properties", "spec"]))
+  )
     throw new BuildError(
       "failed to find the CRD of ClusterConfig v1beta1 in the k0s binary; adapt iso/build/k0s-versions/schema.ts to this version",
     );

@@ -4,8 +4,8 @@
  */
 import type { Document } from "../../../config/document.ts";
 import { kubeletDirectoryOf } from "../../../config/kubelet-directory.ts";
+import { getValueAtPath } from "../../../config/path.ts";
 import { buildClusterConfig } from "../../../k0s/cluster-config.ts";
-import { valueAt } from "../../../k0s/merge.ts";
 import { parseManifestObjects, formatObjectName } from "../../../k0s/objects/batch.ts";
 import { VOLUMES_STACK, listManifestStacks } from "../../../k0s/volumes/render.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
@@ -31,11 +31,13 @@ export interface ResourcesLostByRestore {
 }
 
 const specAt = (document: Document | undefined, ...path: readonly string[]): unknown =>
-  document === undefined ? undefined : valueAt(buildClusterConfig(document, {}), ["spec", ...path]);
+  document === undefined ? undefined : getValueAtPath(buildClusterConfig(document, {}), ["spec", ...path]);
 
 function namedAt(document: Document | undefined, ...path: readonly string[]): ReadonlyMap<string, unknown> {
   const list = specAt(document, ...path);
-  return new Map((Array.isArray(list) ? list : []).map((entry: unknown) => [String(valueAt(entry, ["name"])), entry]));
+  return new Map(
+    (Array.isArray(list) ? list : []).map((entry: unknown) => [String(getValueAtPath(entry, ["name"])), entry]),
+  );
 }
 
 function addonRemovals({ before, after, addons }: RestoreDocumentComparison): readonly string[] {
@@ -45,7 +47,7 @@ function addonRemovals({ before, after, addons }: RestoreDocumentComparison): re
     if (!wanted.has(name))
       return [`add-on ${name} and its volume claims: the add-on is not in the document, so k0s uninstalls it`];
     const changed = ["chartname", "version", "values"].filter(
-      (key) => !Bun.deepEquals(valueAt(old.get(name), [key]), valueAt(wanted.get(name), [key])),
+      (key) => !Bun.deepEquals(getValueAtPath(old.get(name), [key]), getValueAtPath(wanted.get(name), [key])),
     );
     if (changed.length === 0) return [];
     const fields = changed.join(" and ").replace("chartname", "chart");
