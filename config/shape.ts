@@ -252,7 +252,10 @@ function findProblemBeyondQuotes(
   const found = issue?.code === "custom" ? (issue.params?.["problem"] as ValidationProblem | undefined) : undefined;
   if (found === undefined) return undefined;
   const isSeconds = found.message === invalidValueMessages.duration().message && schema.safeParse(`${source}s`).success;
-  return isSeconds ? { ...found, hint: valueTypeHints.addUnit(`${source}s`) } : found;
+  const hint = isSeconds
+    ? valueTypeHints.addUnit(`${source}s`)
+    : valueTypeHints.beyondQuotes(found.hint ?? "correct the value");
+  return { ...found, hint };
 }
 
 /** Warns about ambiguous notation in number fields. For example, `012` is 12 here but 10 in YAML 1.1. */
