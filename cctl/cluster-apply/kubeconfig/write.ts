@@ -1,5 +1,4 @@
 /** Leaves a kubeconfig that reaches the cluster, without losing the content of an existing file. */
-import { isBehindForwardedPorts } from "./forwarded.ts";
 import { getVirtualIp, overlayNodeAddress } from "../../../k0s/addresses.ts";
 import type { ApiServerRoute } from "../../../lib/core/api-server-probe.ts";
 import { type AppError, appError, fail } from "../../../lib/core/app-error.ts";
@@ -10,6 +9,7 @@ import { EMERGENCY_KEY, describeGrant, formatFallbackWarning } from "../../outpu
 import { escapeControlChars } from "../../output/printable.ts";
 import { createProgressLine } from "../../shell/follow.ts";
 import { type KubeconfigLogin, decodeBase64, findKubeconfigLogin, isEmergencyKey } from "./credentials.ts";
+import { isBehindForwardedPorts } from "./forwarded.ts";
 import { discardKubeconfig, findKubeconfigSource, type IssuedKubeconfig, issueKubeconfig } from "./source.ts";
 import { readStoredKubeconfig, storeKubeconfig } from "./stored.ts";
 import { probeAtReachedAddresses } from "./tunnel.ts";
