@@ -10,7 +10,7 @@ export const readJsonFixture = <T>(path: string): T => JSON.parse(readFixture(pa
 
 /** Returns an operator's machine with the store of that commit. Its clock is fixed, so no certificate ever expires. */
 export function openReleasedStore(commit: string) {
-  const host = fakeHost({ nowMs: Date.UTC(2027, 0, 2) });
+  const host = fakeHost({ nowMs: Date.UTC(2027, 0, 5) });
   const stored = readJsonFixture<Record<string, { mode: string; content: string }>>(`${commit}/store.json`);
   for (const [path, { mode, content }] of Object.entries(stored))
     host.put(path, content, { mode: Number.parseInt(mode, 8) });
@@ -37,3 +37,10 @@ export function putReleasedFiles<Node extends NodeIdentity>(
     operator.put(path, text);
   }
 }
+
+/** Lists the files of the volume repository that f788c7af wrote, relative to `backup.volumes.path`. */
+export const listReleasedRepositoryFiles = (): readonly (readonly [path: string, content: Buffer])[] =>
+  Object.entries(readJsonFixture<Record<string, string>>("f788c7af/volume-repository.json")).map(([path, base64]) => [
+    path,
+    Buffer.from(base64, "base64"),
+  ]);

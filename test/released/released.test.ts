@@ -4,13 +4,11 @@ import { parse } from "yaml";
 import { hashClusterSettings } from "../../apply/cluster-content.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
 import { takeUndoSnapshot } from "../../apply/undo/undo.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { type ConfigStatus, createConfigStatusReader } from "../../supervisor/status/config-status.ts";
-import { recoverInterruptedChanges } from "../../supervisor/operations/startup-recovery.ts";
 import { type ReleasedNode, openReleasedNode } from "./node.ts";
+import { readConfigStatus, start } from "./start.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -28,35 +26,7 @@ function open(name: string): ReleasedNode {
   return node;
 }
 
-/** Runs the startup steps of `corium serve` that precede the start of k0s. */
-async function start({ gate }: ReleasedNode): Promise<unknown> {
-  const recoveryDependencies = {
-    ...gate,
-    paths: gate.paths as Parameters<typeof recoverInterruptedChanges>[0]["paths"],
-    emit: () => undefined,
-  };
-  await recoverInterruptedChanges(recoveryDependencies, new AbortController().signal);
-  return rerenderIfNeeded(gate);
-}
-
 const unitOf = (name: string): string => (name === "worker" ? "k0sworker.service" : "k0scontroller.service");
-
-async function readConfigStatus(node: ReleasedNode): Promise<ConfigStatus> {
-  const baseline = node.state.baseline.get();
-  const readStatus = createConfigStatusReader({
-    host: node.fake,
-    paths: { config: "/etc/corium/config.yaml" },
-    state: node.state,
-  });
-  return readStatus({
-    hostname: baseline?.hostname ?? "",
-    k0sVersion: "v1.36.3+k0s.2",
-    addresses: Object.values(baseline?.addresses ?? {}),
-    arrays: [],
-    mounts: [],
-    links: [],
-  });
-}
 
 interface Config {
   readonly spec: {

@@ -18,9 +18,13 @@ import { openReleasedStore, readFixture, readJsonFixture } from "./fixtures.ts";
 import { readReleasedNodeDatabase } from "./node.ts";
 import { unwrap } from "../support/unwrap.ts";
 
-test.each(["c14db39", "8d5b85a8"])("the store of %s knows its node and issues a certificate", async (commit) => {
+test.each([
+  ["c14db39", ["n1"]],
+  ["8d5b85a8", ["n1"]],
+  ["f788c7af", ["c1", "w1"]],
+])("the store of %s knows its nodes and issues a certificate", async (commit, names) => {
   const operator = openReleasedStore(commit);
-  expect(unwrap(await operator.store.nodes())).toMatchObject([{ name: "n1" }]);
+  expect(unwrap(await operator.store.nodes()).map(({ name }) => name)).toEqual(names);
   const argv = ["pki", "issue", "--to", "/eve", "--name", "eve", "--role", "readonly"];
   expect(await runCctl(operator, argv)).toMatchObject({ status: 0 });
 });

@@ -6,6 +6,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { unwrapOrThrowStreamError as must } from "../../lib/core/byte-stream.ts";
 import { listSnapshots } from "../../restic/calls.ts";
 import { selectEmptyCopies } from "../../supervisor/volume-backup/model.ts";
+import { listReleasedRepositoryFiles, openReleasedStore } from "../released/fixtures.ts";
 import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { createVolumeNode, operator, removeTemporaryDisks, resticCommandOf } from "./node.ts";
 
@@ -33,6 +34,13 @@ test("keeps the newest paused copies, which plain age and restic can read", asyn
   execFileSync("restic", [...open, "restore", ...select, "--target", `${node.root}/plain`]);
   expect(readFileSync(`${node.root}/plain${node.pathOf("db")}/rows`, "utf8")).toBe("3");
   expect(JSON.stringify([commandLines, status])).not.toContain(String(execFileSync("age", decrypt)));
+});
+
+test("restores the copies that f788c7af wrote, with the key in that release's store", async () => {
+  const node = createVolumeNode({ document: { cluster: { name: "demo" } } });
+  for (const [path, content] of listReleasedRepositoryFiles()) await Bun.write(`${node.disk}/${path}`, content);
+  const key = must(await openReleasedStore("f788c7af").store.readKey("backupKey"));
+  expect(await node.restoreRows("/srv/shop", key)).toEqual(["42\n", "41\n"]);
 });
 
 test("neither an emptied volume nor a new machine of the same name displaces a copy", async () => {
