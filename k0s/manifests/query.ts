@@ -24,6 +24,7 @@ import {
 } from "./refusals.ts";
 
 const JOURNAL_TIMEOUT_MS = 20_000;
+const TOUCH_TIMEOUT_MS = 10_000;
 const JOURNAL_LINES = 5_000;
 const MAX_FILE_BYTES = 2 * 1024 * 1024;
 
@@ -90,6 +91,16 @@ export async function triggerStackRetry(host: Host, stack: string): Promise<Resu
   if (!stat.ok) return stat;
   if (!content.ok) return content;
   return host.files.write(path, content.value, { mode: stat.value?.mode ?? 0o600 });
+}
+
+/**
+ * Makes k0s retry one of its own stacks. Unlike `triggerStackRetry`, this cannot undo a write that k0s makes at the same
+ * time.
+ */
+export async function touchStackFiles(host: Host, stack: string): Promise<Result<void, AppError>> {
+  const argv = ["touch", "--no-create", ...(await yamlFiles(host, stack))];
+  const { exitCode, stderr } = await host.exec({ argv, timeoutMs: TOUCH_TIMEOUT_MS });
+  return exitCode === 0 ? ok(undefined) : fail("exec", stderr.trim() || "touch did not finish");
 }
 
 /** Returns true if the kinds that a rejection reported as missing now exist, and false if it reported none. */

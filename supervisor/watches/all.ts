@@ -170,7 +170,12 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     balancer: createMissingBalancerWatcher({ ...ports("balancer.json"), node }),
     balancerReach,
     restore: createRestoredWorkloadWatcher({ host, state, emit, node, isBalancerDown: balancerReach.isDown }),
-    manifests: createManifestStackReconciler({ ...ports("manifests.json"), stateDir: paths.stateDir, stacks }),
+    manifests: createManifestStackReconciler({
+      ...ports("manifests.json"),
+      stateDir: paths.stateDir,
+      stacks,
+      isController,
+    }),
   };
 
   return {

@@ -39,6 +39,7 @@ async function runWatch(
     state,
     stateDir: "/var/lib/corium",
     stacks: () => names,
+    isController: () => true,
     memoryPath: "/run/corium/manifests.json",
     emit,
   });

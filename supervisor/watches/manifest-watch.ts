@@ -1,6 +1,7 @@
 /**
  * Checks twice a minute whether k0s has failed to apply this node's manifests. k0s gives up after a minute and only
- * logs the error, so the watch reports it and triggers a retry once the missing prerequisite exists.
+ * logs the error, so the watch reports it and triggers a retry once the missing prerequisite exists. The same poll
+ * repairs k0s's own CoreDNS stack.
  */
 import { removeRolledBackStacks } from "../../apply/undo/remove-stacks.ts";
 import {
@@ -27,11 +28,14 @@ import {
   createWatcher,
   type WatcherDependencies,
 } from "../node/watch-loop.ts";
+import { createCoreDnsRepair } from "./coredns-repair.ts";
 
 export interface ManifestWatchDependencies extends WatcherDependencies<"operations"> {
   readonly stateDir: string;
   /** Returns the names of the manifest stacks, if this is a controller in service. */
   readonly stacks: () => readonly string[];
+  /** Returns true if this is a controller in service. */
+  readonly isController: () => boolean;
 }
 
 interface Memory {
@@ -55,10 +59,12 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
   const { host, state, stateDir, stacks, emit } = watch;
   const memory = createWatcherStateStore<Memory>(watch, { afterMs: 0, standings: {} });
   const leaving = new Map<string, number>();
+  const repairCoreDns = createCoreDnsRepair(watch);
 
   async function poll(): Promise<void> {
     const isBusy = (): boolean => state.operations.running() !== undefined;
     await removeRolledBackStacks(host, stateDir, { seen: leaving, isBusy });
+    if (watch.isController()) await repairCoreDns();
     const names = stacks();
     const unit = names.length === 0 ? undefined : await host.systemd.status("k0scontroller.service");
     if (unit?.ok !== true || unit.value.activeState !== "active") return;

@@ -280,8 +280,7 @@ describe("an HA cluster", () => {
     write("spare.yaml", documentFor(member));
     printed = await restoreToEnd(spare.name, "--config", "spare.yaml");
     await expectRestored(spare, objects, [spare.name, "w1"]);
-    // A race in k0s 1.36 can fail this check: k0s takes a PodDisruptionBudget that is still being deleted as up to
-    // date, so the budget stays missing until k0s restarts.
+    // k0s sometimes loses the budget to a race, which the manifest watch then repairs.
     if (lab.k0s.isReal)
       await eventually("CoreDNS to have its budget", () => spare.kubectl(["get", "pdb/coredns", "-n", "kube-system"]));
     const previous = revision;
