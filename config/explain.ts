@@ -26,7 +26,7 @@ export interface FieldDocumentation {
 const FIRST_RELEASE = "0.1";
 const CLUSTER_FILE_RELEASE = "0.2";
 
-/** The release that introduced each later field, together with the fields below it. */
+/** The release that introduced each later field, together with the fields below it. List a block before its fields. */
 const ADDED_FIELDS: Readonly<Record<string, string>> = {
   "addons[].repository.password": "0.2",
   "addons[].repository.passwordFrom": "0.2",
@@ -36,6 +36,9 @@ const ADDED_FIELDS: Readonly<Record<string, string>> = {
   "backup.s3.addressingStyle": "0.2",
   "cluster.kubeletDirectory": "0.2",
   "backup.volumes": "0.2",
+  "backup.volumes.exclude": "0.2.1",
+  "backup.volumes.excludeFiles": "0.2.1",
+  "backup.volumes.overrides": "0.2.1",
   firewall: "0.2",
   "install.encrypt": "0.2",
   "k0s.certificateRenewal": "0.2",
@@ -44,8 +47,8 @@ const ADDED_FIELDS: Readonly<Record<string, string>> = {
   "node.addresses": "0.2",
   "links[].bridge": "0.2",
   "links[].dhcpMetric": "0.2",
-  "links[].disableEEE": "0.2",
-  "links[].disableOffloads": "0.2",
+  "links[].disableEEE": "0.2.1",
+  "links[].disableOffloads": "0.2.1",
   "links[].macAddress": "0.2",
   "node.kernelArgs": "0.2",
   "node.lvmVolumeGroups": "0.2",
@@ -58,7 +61,9 @@ const ADDED_FIELDS: Readonly<Record<string, string>> = {
 };
 
 const findIntroducingRelease = (pattern: string): string =>
-  Object.entries(ADDED_FIELDS).find(([added]) => `${pattern}.`.startsWith(`${added}.`))?.[1] ?? FIRST_RELEASE;
+  Object.entries(ADDED_FIELDS).findLast(
+    ([added]) => pattern === added || pattern.startsWith(`${added}.`) || pattern.startsWith(`${added}[]`),
+  )?.[1] ?? FIRST_RELEASE;
 
 /** Returns the documentation of every document field, as shown in docs/reference. */
 export const explainAllFields = (): readonly FieldDocumentation[] =>
