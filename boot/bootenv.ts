@@ -81,7 +81,7 @@ export function encodeBootEnv(env: BootEnv): Uint8Array {
 export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
   const invalid = (reason: string) =>
     fail("boot-environment", `the GRUB environment block is unusable: ${reason}`, {
-      hint: "the node still boots its last good slot; to repair it, renew the system from the boot media (docs/guides/renew.md)",
+      hint: "the node still boots its last good slot; to repair it, renew the system from the boot media (docs/guides/renew-the-os.md)",
     });
   if (bytes.length !== BOOT_ENV_BYTES) return invalid(`the file is ${bytes.length} bytes, expected ${BOOT_ENV_BYTES}`);
   const text = new TextDecoder("latin1").decode(bytes);

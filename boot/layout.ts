@@ -1,6 +1,6 @@
 /**
  * The partition table of an installed disk. Numbers, names, order and sizes are a contract
- * (docs/reference/node-internals.md, "Disk layout"): upgrades, GRUB and the initramfs rely on them.
+ * (docs/development/node-internals.md, "Disk layout"): upgrades, GRUB and the initramfs rely on them.
  */
 import { fail } from "../lib/core/app-error.ts";
 import type { AppError } from "../lib/core/app-error.ts";

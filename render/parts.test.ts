@@ -78,8 +78,8 @@ test("keeps every /etc path that the first release kept, but not all of /etc", (
   expect(isPersistentPath(PERSISTENT_ETC_PATHS, "/etc/passwd")).toBe(false);
 });
 
-test("docs/reference/node-internals.md lists the parts in order", async () => {
+test("docs/development/node-internals.md lists the parts in order", async () => {
   const [, section = ""] =
-    /## Parts\n(.*?)\n## /s.exec(await Bun.file(join(docs, "reference/node-internals.md")).text()) ?? [];
+    /## Parts\n(.*?)\n## /s.exec(await Bun.file(join(docs, "development/node-internals.md")).text()) ?? [];
   expect([...(section.match(/(?<=^\| `)[^`]+/gm) ?? [])]).toEqual(NODE_CONFIG_PARTS.map(({ name }) => name));
 });

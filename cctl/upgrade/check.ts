@@ -43,7 +43,7 @@ export async function fetchUpgradeStatus(client: NodeClient): Promise<Result<Upg
   return explainTooOld(
     response.error,
     `${client.label} runs a release that does not support upgrades`,
-    "renew the node once from the new release's ISO, which keeps its claim, state and data; see docs/guides/renew.md",
+    "renew the node once from the new release's ISO, which keeps its claim, state and data; see docs/guides/renew-the-os.md",
   );
 }
 

@@ -14,7 +14,7 @@ export interface StepBase {
   readonly kind: string;
   /**
    * An ID such as `raid:data:create` that is stable across runs of the same document. IDs are a public contract
-   * (docs/reference/node-internals.md).
+   * (docs/development/node-internals.md).
    */
   readonly id: string;
   /** A lower-case description for users, such as `create RAID 1 array data from 2 disks`. */

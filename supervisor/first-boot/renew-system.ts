@@ -1,5 +1,5 @@
 /**
- * Rewrites the OS of an installed node from a live system (docs/guides/renew.md). The rescue menu and `corium.renew=` both use
+ * Rewrites the OS of an installed node from a live system (docs/guides/renew-the-os.md). The rescue menu and `corium.renew=` both use
  * it.
  */
 import type { UefiRegistration } from "../../boot/uefi/register.ts";
