@@ -1,5 +1,5 @@
 /**
- * Tests each security guard in docs/guides/web-ui.md against a `cctl ui` that the test starts. Checks that need a browser are in
+ * Tests each security guard in docs/adr/0740-the-page.md against a `cctl ui` that the test starts. Checks that need a browser are in
  * test/stories/ui.test.ts.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";

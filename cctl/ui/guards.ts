@@ -1,6 +1,6 @@
 /**
  * Access control for `cctl ui`: only the browser that opened the link file gets in, and only from the page itself.
- * docs/guides/web-ui.md explains each guard.
+ * docs/adr/0740-the-page.md explains each guard.
  */
 import { timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";

@@ -24,7 +24,7 @@ export interface ShutdownPlan {
   readonly warnings: readonly string[];
 }
 
-/** The values of `outcome` in the JSON output. docs/guides/shut-down.md explains them. */
+/** The values of `outcome` in the JSON output. docs/reference/cctl-conventions.md explains them. */
 export type ShutdownOutcome = "stopped" | "requested" | "failed" | "untouched" | "unreachable" | "not-enrolled";
 
 export interface ShutdownRun extends Run {
