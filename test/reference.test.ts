@@ -57,8 +57,10 @@ describe("docs/reference/sources.md", () => {
     ).toEqual([]);
   });
 
-  test("and kernel-arguments.md explain each kernel argument that something reads, and no other", () => {
-    const pages = read("reference/sources.md") + read("reference/kernel-arguments.md");
+  test("and the pages on kernel arguments explain each kernel argument that something reads, and no other", () => {
+    const internals = read("development/node-internals.md").split(/^## /m);
+    const bootLoader = internals.find((section) => section.startsWith("Arguments that the boot loader sets")) ?? "";
+    const pages = read("reference/sources.md") + read("reference/kernel-arguments.md") + bootLoader;
     const documented = new Set([...pages.matchAll(/`(corium\.[a-z0-9.-]+)(?==|`)/g)].map(([, name]) => name ?? ""));
     expect(KNOWN_KERNEL_ARGUMENTS.filter((name) => !documented.has(name))).toEqual([]);
     expect(
