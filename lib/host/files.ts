@@ -51,15 +51,17 @@ export function createRealFiles(options: RealFilesOptions = {}): Files {
       await change(path);
     });
   };
-  const refusePipe = async (path: string): Promise<void> => {
+  const statForReading = async (path: string): Promise<Stats> => {
+    const stat = await fs.stat(path);
     // Opening a pipe blocks until there is a writer, possibly forever.
-    if (options.takesPipes !== true && (await fs.stat(path)).isFIFO()) {
-      throw Object.assign(new Error("a pipe"), { code: "EPIPE" });
-    }
+    if (options.takesPipes !== true && stat.isFIFO()) throw Object.assign(new Error("a pipe"), { code: "EPIPE" });
+    return stat;
   };
-  const read = async (path: string, maxBytes?: number): Promise<Uint8Array> => {
-    await refusePipe(path);
-    return readCapped(path, maxBytes);
+  const read = async (path: string, maxBytes = Number.POSITIVE_INFINITY): Promise<Uint8Array> => {
+    const stat = await statForReading(path);
+    // Reading a file of known size in one call takes a third of the CPU time. It may have grown since the stat.
+    const whole = stat.isFile() && stat.size > 0 && stat.size <= maxBytes ? await fs.readFile(path) : undefined;
+    return whole !== undefined && whole.length <= maxBytes ? new Uint8Array(whole) : readCapped(path, maxBytes);
   };
 
   return {
@@ -68,7 +70,7 @@ export function createRealFiles(options: RealFilesOptions = {}): Files {
       tryFileOperation(path, async () => decoder.decode(await read(path, callOptions?.maxBytes))),
     async *readChunks(path, range) {
       try {
-        await refusePipe(path);
+        await statForReading(path);
         yield* readChunks(path, range);
       } catch (thrown) {
         throw new StreamError(fileError(path, thrown));
@@ -129,7 +131,7 @@ export function createRealFiles(options: RealFilesOptions = {}): Files {
   };
 }
 
-async function readCapped(path: string, maxBytes = Number.POSITIVE_INFINITY): Promise<Uint8Array> {
+async function readCapped(path: string, maxBytes: number): Promise<Uint8Array> {
   const handle = await fs.open(path, "r");
   try {
     const chunks: Uint8Array[] = [];
