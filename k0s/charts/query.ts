@@ -62,8 +62,8 @@ export async function pollChartStates(host: Host): ReturnType<typeof readChartSt
 }
 
 /** Searches the k0s journal for a rejected chart, which stops k0s from processing any add-on. */
-export async function readChartRejection(host: Host): Promise<ChartRejection | undefined> {
-  const journal = await host.systemd.journalTail(k0sServiceName("k0scontroller"), JOURNAL_LINES);
+export async function readChartRejection(host: Host, sinceMs?: number): Promise<ChartRejection | undefined> {
+  const journal = await host.systemd.journalTail(k0sServiceName("k0scontroller"), JOURNAL_LINES, sinceMs);
   return journal.ok ? findChartRejection(journal.value) : undefined;
 }
 

@@ -208,8 +208,8 @@ export interface Systemd {
   disable(unit: string): Promise<Result<void, AppError>>;
   resetFailed(unit: string): Promise<Result<void, AppError>>;
   status(unit: string): Promise<Result<UnitStatus, AppError>>;
-  /** Returns the last lines of the unit's journal from this boot, oldest first. */
-  journalTail(unit: string, lines: number): Promise<Result<readonly string[], AppError>>;
+  /** Returns the last lines of the unit's journal from this boot, oldest first. `sinceMs` is a wall-clock time. */
+  journalTail(unit: string, lines: number, sinceMs?: number): Promise<Result<readonly string[], AppError>>;
 }
 
 export interface HttpRequest extends OutboundSettings {

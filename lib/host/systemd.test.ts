@@ -57,3 +57,9 @@ test("reads a unit's journal from the current boot only", async () => {
   const tail = await createRealSystemd(fake.exec, fake.files).journalTail("k0scontroller.service", 300);
   expect(tail).toEqual({ ok: true, value: ["Started k0s"] });
 });
+
+test("returns the last lines since a time, without making journalctl step through older ones", async () => {
+  const fake = fakeHost({ programs: { journalctl: ({ argv }) => `first\n${argv.join(" ")}\n` } });
+  const tail = await createRealSystemd(fake.exec, fake.files).journalTail("x.service", 1, 90_500);
+  expect(tail).toEqual({ ok: true, value: ["journalctl --boot --no-pager --output=cat --since=@90 --unit=x.service"] });
+});

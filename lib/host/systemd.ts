@@ -44,13 +44,16 @@ export function createRealSystemd(exec: Exec, files: Pick<Files, "keep">): Syste
       const output = await systemctl(["show", `--property=${PROPERTIES}`, "--", unit]);
       return output.ok ? ok(parseUnitStatus(output.value)) : output;
     },
-    async journalTail(unit, lines) {
-      const argv = ["journalctl", "--boot", "--no-pager", "--output=cat", `--lines=${lines}`, `--unit=${unit}`];
+    async journalTail(unit, lines, sinceMs) {
+      // With --lines, journalctl steps back through that many entries even if they are older than --since.
+      const range = sinceMs === undefined ? `--lines=${lines}` : `--since=@${Math.floor(sinceMs / 1000)}`;
+      const argv = ["journalctl", "--boot", "--no-pager", "--output=cat", range, `--unit=${unit}`];
       const result = await exec({ argv, timeoutMs: 20_000 });
       if (result.exitCode !== 0) {
         return err(appError("journal", `failed to read the journal of ${unit}`, { details: lastLines(result.stderr) }));
       }
-      return ok(result.stdout.split("\n").filter((line) => line !== ""));
+      const found = result.stdout.split("\n").filter((line) => line !== "");
+      return ok(sinceMs === undefined ? found : found.slice(-lines));
     },
   };
 }

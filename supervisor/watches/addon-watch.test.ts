@@ -1,4 +1,4 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { ADMIN_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -70,6 +70,20 @@ describe("the state of add-ons", () => {
     const [db, web] = (await node.poll()) ?? [];
     expect([db?.state, web?.state]).toEqual(["pending", "refused"]);
     expect(web?.problem).toContain("no add-on in the cluster can be installed, upgraded or removed");
+  });
+
+  test("reads only new journal lines, until one of them is a rejection", async () => {
+    const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
+    const journalTail = spyOn(node.fake.systemd, "journalTail");
+    const pollAndGetSinceMs = () => node.poll().then(() => journalTail.mock.lastCall?.[2]);
+    expect(await pollAndGetSinceMs()).toBeUndefined();
+    const firstMs = node.fake.clock.nowMs();
+    expect(await pollAndGetSinceMs()).toBe(firstMs - 5_000);
+    await node.restart([{ name: "web", version: "1.10" }]);
+    expect(await pollAndGetSinceMs()).toBeNumber();
+    expect(node.watcher.addons()?.[0]?.state).toBe("refused");
+    expect(await pollAndGetSinceMs()).toBeUndefined();
+    expect(node.watcher.addons()?.[0]?.state).toBe("refused");
   });
 
   test("reports an add-on that stays pending for too long", async () => {

@@ -7,6 +7,7 @@ import { clearAbandonedHelmOperation, unblockChartDeletion } from "../../k0s/cha
 import { type ChartState, isChartDeletionStuck } from "../../k0s/charts/parse.ts";
 import { helmTimeoutMs, isBlockedByHelmOperation } from "../../k0s/charts/pending.ts";
 import type { ConfiguredChartSpec } from "../../k0s/charts/progress.ts";
+import type { ChartRejection } from "../../k0s/charts/rejection.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type AddonReport, buildAddonReports } from "../../k0s/charts/report.ts";
 import {
@@ -33,6 +34,8 @@ export interface AddonWatcher extends Watcher {
 const POLL_MS = 60_000;
 /** The poll interval while any add-on is not released. */
 const FAST_POLL_MS = 20_000;
+/** A line may become readable a moment after the time that the journal records for it. */
+const JOURNAL_DELAY_MS = 5_000;
 /** An add-on is overdue when it has been pending for this much longer than its Helm timeout. */
 const OVERDUE_MARGIN_MS = 5 * 60_000;
 
@@ -76,6 +79,8 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
   let reported: ReadonlyMap<string, ConfiguredChartSpec> = new Map();
   /** An apply that changed an add-on has already given its upgrade time to recover. */
   const changedByApply = new Set<string>();
+  /** The time of the last search of the journal, unless it found a rejection. */
+  let noRejectionAtMs: number | undefined;
 
   const emitEvent = (severity: "info" | "error", message: string): void => {
     recordWatcherEvents(watch, { kind: "addon", severity, message });
@@ -150,6 +155,15 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
     reported = configured;
   };
 
+  /** Searches only the lines that are new since the last poll, if that one found nothing. */
+  const findRejection = async (): Promise<ChartRejection | undefined> => {
+    const [nowMs, lastMs = 0] = [host.clock.nowMs(), noRejectionAtMs];
+    const isRecent = lastMs <= nowMs && nowMs - lastMs < 2 * POLL_MS;
+    const rejection = await readChartRejection(host, isRecent ? lastMs - JOURNAL_DELAY_MS : undefined);
+    noRejectionAtMs = rejection === undefined ? nowMs : undefined;
+    return rejection;
+  };
+
   const poll = async (): Promise<void> => {
     if (!isController()) return;
     const configured = await readConfiguredCharts(host);
@@ -161,7 +175,7 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
     const charts = await pollChartStates(host);
     // k0s is down or starting, which its own health check reports.
     if (!charts.ok) return;
-    const refused = configured.size === 0 ? undefined : await readChartRejection(host);
+    const refused = configured.size === 0 ? undefined : await findRejection();
     const found = buildAddonReports(charts.value, configured, { refused, nowMs: host.clock.nowMs() });
     const explained: AddonReport[] = [];
     for (const report of flagOverdue(found, configured)) {
