@@ -63,3 +63,21 @@ test("returns the last lines since a time, without making journalctl step throug
   const tail = await createRealSystemd(fake.exec, fake.files).journalTail("x.service", 1, 90_500);
   expect(tail).toEqual({ ok: true, value: ["journalctl --boot --no-pager --output=cat --since=@90 --unit=x.service"] });
 });
+
+test.each([
+  { units: ["a.service", "b.timer", "a.service"], expected: ["a.service", "b.timer", "a.service"], calls: 1 },
+  { units: ["a.service", "in valid"], expected: ["a.service", "systemd"], calls: 3 },
+])("concurrent status queries share one systemctl unless it fails: $units", async ({ units, expected, calls }) => {
+  const fake = fakeHost({
+    programs: {
+      systemctl: ({ argv }) => {
+        const names = argv.slice(argv.indexOf("--") + 1);
+        return names.includes("in valid") ? { exitCode: 1 } : names.map((name) => `Result=${name}\n`).join("\n");
+      },
+    },
+  });
+  const systemd = createRealSystemd(fake.exec, fake.files);
+  const found = await Promise.all(units.map((unit) => systemd.status(unit)));
+  expect(found.map((status) => (status.ok ? status.value.result : status.error.code))).toEqual([...expected]);
+  expect(fake.calls).toHaveLength(calls);
+});

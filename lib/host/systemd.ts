@@ -30,6 +30,17 @@ export function createRealSystemd(exec: Exec, files: Pick<Files, "keep">): Syste
     const changed = await act([verb, "--", unit], RELOAD_TIMEOUT_MS);
     return changed.ok ? files.keep("/etc/systemd/system/") : changed;
   };
+  const show = (units: readonly string[]) => systemctl(["show", `--property=${PROPERTIES}`, "--", ...units]);
+  /** Callers that ask for a status at the same time share one systemctl, which prints a block for each unit. */
+  let nextQuery: { readonly units: string[]; readonly output: ReturnType<typeof show> } | undefined;
+  const scheduleQuery = () => {
+    const units: string[] = [];
+    const output = Promise.resolve().then(() => {
+      nextQuery = undefined;
+      return show(units);
+    });
+    return { units, output };
+  };
 
   return {
     daemonReload: () => act(["daemon-reload"], RELOAD_TIMEOUT_MS),
@@ -41,7 +52,14 @@ export function createRealSystemd(exec: Exec, files: Pick<Files, "keep">): Syste
     disable: (unit) => change("disable", unit),
     resetFailed: (unit) => act(["reset-failed", "--", unit]),
     async status(unit) {
-      const output = await systemctl(["show", `--property=${PROPERTIES}`, "--", unit]);
+      const { units, output: pending } = (nextQuery ??= scheduleQuery());
+      if (!units.includes(unit)) units.push(unit);
+      let output = await pending;
+      if (units.length > 1 && (output.ok || output.error.code !== "systemd-timeout")) {
+        const blocks = output.ok ? output.value.split("\n\n") : [];
+        // One invalid name fails the whole query, and must not hide the other units.
+        output = blocks.length === units.length ? ok(blocks[units.indexOf(unit)] ?? "") : await show([unit]);
+      }
       return output.ok ? ok(parseUnitStatus(output.value)) : output;
     },
     async journalTail(unit, lines, sinceMs) {
