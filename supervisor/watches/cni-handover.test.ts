@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, test } from "bun:test";
+import { afterEach, describe, expect, mock, test } from "bun:test";
 import { type FakeK0s, fakeK0s, k0sOf } from "../../test/support/fake-k0s.ts";
 import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { createCniHandoverReconciler } from "./cni-handover.ts";
@@ -165,4 +165,12 @@ test("records a handover by an earlier release in the cluster, retrying until it
   await runWatch(service, 200);
   const record = { kind: "ConfigMap", metadata: { name: "corium-handover" }, data: { stack: "cni" } };
   expect(created).toMatchObject([record, record]);
+});
+
+test("parses a document without a handover only once", async () => {
+  const service = createApplyTestNode("role: single\nnode: {name: n1}\n", fakeK0s({ slowness: 0 }));
+  const parse = mock(service.dependencies.parse);
+  const watcher = createCniHandoverReconciler({ ...service.dependencies, parse, emit: () => undefined });
+  for (let count = 0; count < 3; count += 1) await watcher.round();
+  expect(parse).toHaveBeenCalledTimes(1);
 });

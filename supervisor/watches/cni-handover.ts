@@ -2,6 +2,7 @@
  * Implements `network.handover.mode: automatic`. The watch runs as its own task, so that a slow cluster delays nothing
  * else. It hands over only if this is the sole controller, and never retries a failed handover.
  */
+import { createLastValueCache } from "../../lib/core/memoize.ts";
 import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import { startCniHandover } from "../../apply/handover/hand-over.ts";
 import {
@@ -37,7 +38,18 @@ export function createCniHandoverReconciler(watch: CniHandoverWatchDependencies)
     if (stack === undefined || node === undefined) return;
     isPublished = !canHaveMultipleControllers(node.document) || (await createHandoverConfigMap(watch.host, stack)).ok;
   }
-  return createWatcher(watch, { poll: () => poll(watch).then(publish), pollMs: POLL_MS, isSlow: true, failure });
+  const cachedHasSettings = createLastValueCache<boolean>();
+  /** Most documents have no handover, and parsing one costs more than most polls. */
+  const hasSettings = (): boolean =>
+    cachedHasSettings(
+      watch.state.baseline.get()?.document.sha256,
+      () => readBaselineWithCniHandover(watch)?.settings !== undefined,
+    );
+  async function pollAndPublish(): Promise<void> {
+    if (hasSettings()) await poll(watch);
+    await publish();
+  }
+  return createWatcher(watch, { poll: pollAndPublish, pollMs: POLL_MS, isSlow: true, failure });
 }
 
 async function poll(watch: CniHandoverWatchDependencies): Promise<void> {
