@@ -1,9 +1,10 @@
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
+import { createLastValueCache } from "../lib/core/memoize.ts";
 import type { DocumentRow } from "./documents.ts";
 import { rowToStoredDocument } from "./documents.ts";
 import type { AppliedConfigBaseline, RenderedFileDigests } from "./model.ts";
 import { createKeyValueRepository } from "./meta.ts";
-import type { Database } from "./sqlite.ts";
+import { createDbRevisionReader, type Database } from "./sqlite.ts";
 
 /**
  * Stores the baseline, the configuration that the node currently runs. It is a single row that is replaced as a whole.
@@ -41,13 +42,17 @@ export function createConfigBaselineRepository(database: Database): ConfigBaseli
         secret_fingerprints, at_ms)
      VALUES (1, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
   );
+  const revision = createDbRevisionReader(database);
+  const cached = createLastValueCache<AppliedConfigBaseline | undefined>();
+  function read(): AppliedConfigBaseline | undefined {
+    const row = select.get();
+    if (row === undefined) return undefined;
+    const vrrpInterface = meta.get("vrrp-interface");
+    return { ...toBaseline(row), ...(vrrpInterface !== undefined && { vrrpInterface }) };
+  }
   return {
-    get() {
-      const row = select.get();
-      if (row === undefined) return undefined;
-      const vrrpInterface = meta.get("vrrp-interface");
-      return { ...toBaseline(row), ...(vrrpInterface !== undefined && { vrrpInterface }) };
-    },
+    // Nearly every poll of every watch needs the baseline, which includes the whole document.
+    get: () => cached(revision(), read),
     set: database.transaction((baseline: AppliedConfigBaseline) => {
       if (baseline.vrrpInterface === undefined) meta.remove("vrrp-interface");
       else meta.set("vrrp-interface", baseline.vrrpInterface);

@@ -185,6 +185,21 @@ test("keeps the last ten documents and the baseline's document", () => {
   });
 });
 
+test("reuses the baseline until any connection changes the database", () => {
+  const [state, other] = [open(), open()];
+  expect(state.baseline.get()).toBeUndefined();
+  withBaseline(other);
+  const baseline = state.baseline.get();
+  if (baseline === undefined) throw new Error("the other connection's baseline is missing");
+  expect(state.baseline.get()).toBe(baseline);
+  const rollBack = (): void => {
+    state.baseline.set({ ...baseline, hostname: "n2" });
+    throw new Error(`rolled back ${state.baseline.get()?.hostname}`);
+  };
+  expect(() => state.transaction(rollBack)).toThrow("rolled back n2");
+  expect(state.baseline.get()?.hostname).toBe("n1");
+});
+
 test("refuses a second claim", () => {
   const state = open();
   const claim = { operatorCA: "PEM", fingerprint: "SHA256:a", atMs: 1, by: "enroll" } as const;

@@ -9,6 +9,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { KUBELET_KUBECONFIG_PATH } from "../paths.ts";
 import {
+  type KubeconfigCredentials,
   type NodeMembershipStatus,
   type NodeReadinessReport,
   parseKubeconfigCredentials,
@@ -127,7 +128,7 @@ export async function requestWithKubeconfig(
   { serverHost, ...request }: KubeconfigRequest,
 ): Promise<ApiResponse | undefined> {
   const text = await host.files.readText(kubeconfig, { maxBytes: 65_536 });
-  const config = text.ok ? parseKubeconfigCredentials(text.value) : undefined;
+  const config = text.ok ? parseCachedKubeconfig(kubeconfig, text.value) : undefined;
   if (config === undefined) return undefined;
   const read = async (pem: PemSource): Promise<string> => {
     if ("text" in pem) return pem.text;
@@ -150,6 +151,17 @@ export async function requestWithKubeconfig(
     isTrustExclusive: true,
     identity,
   });
+}
+
+const parsedKubeconfigs = new Map<string, { readonly text: string; readonly config?: KubeconfigCredentials }>();
+
+/** The watches send several requests a minute with the same two files, and parsing YAML is slow. */
+function parseCachedKubeconfig(path: string, text: string): KubeconfigCredentials | undefined {
+  if (parsedKubeconfigs.get(path)?.text !== text) {
+    const config = parseKubeconfigCredentials(text);
+    parsedKubeconfigs.set(path, { text, ...(config && { config }) });
+  }
+  return parsedKubeconfigs.get(path)?.config;
 }
 
 const replaceUrlHost = (url: string, host: string): string =>
