@@ -190,3 +190,22 @@ test("the change check notices disks and states, but not the speed of a rebuild"
   expect(await at("29.3", "0.1")).toBe(await at("29.9", "2.4"));
   expect(await at("29.3", "0.1")).not.toBe(await at("31.0", "0.1"));
 });
+
+test("polls less often only on a node in service that has no array and no running operation", async () => {
+  const [{ host }, state] = [machine(), createInMemoryState()];
+  const [ending, pausesMs] = [new AbortController(), [] as number[]];
+  const changes = [
+    () => state.meta.set("in-service-at-ms", "1"),
+    () => state.operations.begin({ kind: "disk-add", requester: { kind: "local" }, version: "1.0.0", atMs: 1 }),
+    () => ending.abort(),
+  ];
+  const sleep = async (ms: number): Promise<void> => void changes[pausesMs.push(ms) - 1]?.();
+  await createArrayWatcher({
+    host: { ...host, clock: { ...host.clock, sleep } },
+    state,
+    identities: async () => new Map(),
+    memoryPath: "/run/corium/arrays.json",
+    emit: () => undefined,
+  }).watch(ending.signal);
+  expect(pausesMs).toEqual([3_000, 15_000, 3_000]);
+});

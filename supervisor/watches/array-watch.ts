@@ -28,6 +28,8 @@ export interface ArrayWatchDependencies extends WatcherDependencies<"owned" | "m
 }
 
 const POLL_MS = 3_000;
+/** The interval on a node in service that has no array, and no operation that could create one. */
+const UNUSED_POLL_MS = 15_000;
 const FULL_INSPECTION_INTERVAL_MS = 60_000;
 
 export function createArrayWatcher(watch: ArrayWatchDependencies): Watcher {
@@ -35,8 +37,11 @@ export function createArrayWatcher(watch: ArrayWatchDependencies): Watcher {
   const memory = createWatcherStateStore<ArrayWatchState | undefined>(watch, undefined);
   let seen: string | undefined;
   let inspectedAtMs = 0;
+  let isUnused = false;
   async function inspectIfChanged(): Promise<void> {
     const arrays = listActiveOwnedStorage(watch.state).filter(({ kind }) => kind === "raid");
+    const { meta, operations } = watch.state;
+    isUnused = arrays.length === 0 && meta.get("in-service-at-ms") !== undefined && operations.running() === undefined;
     if (arrays.length === 0) return;
     const now = await readRaidStateFingerprint(host);
     // A new array changes constantly while it syncs, and the first boot needs the CPU.
@@ -50,7 +55,7 @@ export function createArrayWatcher(watch: ArrayWatchDependencies): Watcher {
   return createWatcher(watch, {
     poll: inspectIfChanged,
     memory,
-    pollMs: POLL_MS,
+    pollMs: () => (isUnused ? UNUSED_POLL_MS : POLL_MS),
     failure: "failed to check the RAID arrays",
   });
 }

@@ -117,3 +117,21 @@ test("sends one gratuitous ARP when a second holder disappears", async () => {
   ]);
   expect(calls).toBe(1);
 });
+
+test.each([
+  ["has a virtual IP", document, 3_000],
+  ["is not in service yet", undefined, 3_000],
+  ["has no virtual IP", makeDocument({ role: "single" }), 15_000],
+] as const)("chooses the poll interval of a node that %s", async (_, known, expectedMs) => {
+  const { host } = machine();
+  const [ending, pausesMs] = [new AbortController(), [] as number[]];
+  const sleep = async (ms: number): Promise<void> => void (pausesMs.push(ms), ending.abort());
+  await createVipWatcher({
+    host: { ...host, clock: { ...host.clock, sleep } },
+    state: createInMemoryState(),
+    document: () => known,
+    memoryPath: "/run/corium/vip.json",
+    emit: () => undefined,
+  }).watch(ending.signal);
+  expect(pausesMs).toEqual([expectedMs]);
+});

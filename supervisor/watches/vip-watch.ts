@@ -24,6 +24,8 @@ export interface VipWatchDependencies extends WatcherDependencies {
 }
 
 const POLL_MS = 3_000;
+/** The interval on a node in service without a virtual IP. Each wake-up costs CPU time, even with nothing to do. */
+const UNUSED_POLL_MS = 15_000;
 
 export interface VipWatcher extends Watcher {
   readonly memory: () => VipWatchState;
@@ -33,6 +35,7 @@ export function createVipWatcher(watch: VipWatchDependencies): VipWatcher {
   const { host, document: read } = watch;
   const memory = createWatcherStateStore<VipWatchState>(watch, {});
   let probedAtMs = Number.NEGATIVE_INFINITY;
+  let isUnused = false;
 
   const applyDecision = (decided: VipWatchUpdate): void => {
     recordWatcherEvents(watch, ...decided.events);
@@ -42,6 +45,7 @@ export function createVipWatcher(watch: VipWatchDependencies): VipWatcher {
   const poll = async (): Promise<void> => {
     const document = read();
     const vip = getVirtualIp(document?.ha);
+    isUnused = document !== undefined && vip === undefined;
     if (document === undefined || vip === undefined) return;
     const isHeld = await isAddressAssignedHere(host, vip);
     if (isHeld === undefined) return;
@@ -64,7 +68,7 @@ export function createVipWatcher(watch: VipWatchDependencies): VipWatcher {
     ...createWatcher(watch, {
       poll,
       memory,
-      pollMs: POLL_MS,
+      pollMs: () => (isUnused ? UNUSED_POLL_MS : POLL_MS),
       failure: "failed to check the virtual IP",
     }),
   };
