@@ -7,8 +7,10 @@ const TICK_MS = 10;
 
 export interface ProcessUsage {
   readonly unit: string;
-  /** The CPU time of all threads and of children that have exited. */
-  readonly cpuMs: number;
+  /** The CPU time of the process's own threads. */
+  readonly ownCpuMs: number;
+  /** The CPU time of the children that have exited. */
+  readonly childCpuMs: number;
   /** Anonymous and shared memory, including swapped-out pages. The kernel cannot drop these pages. */
   readonly privateMiB: number;
 }
@@ -34,9 +36,8 @@ export function readCoriumProcessUsage(node: ContainerNode): readonly ProcessUsa
       const unit = inUnit.exec(readFileOrEmpty(`/proc/${pid}/cgroup`))?.[1];
       if (unit === undefined) return [];
       const { own, children } = parseCpuMs(readFileOrEmpty(`/proc/${pid}/stat`));
-      return [
-        { unit, cpuMs: own + children, privateMiB: parsePrivateMiB(readFileOrEmpty(`/proc/${pid}/smaps_rollup`)) },
-      ];
+      const privateMiB = parsePrivateMiB(readFileOrEmpty(`/proc/${pid}/smaps_rollup`));
+      return [{ unit, ownCpuMs: own, childCpuMs: children, privateMiB }];
     });
 }
 
