@@ -199,7 +199,10 @@ test("polls less often only on a node in service that has no array and no runnin
     () => state.operations.begin({ kind: "disk-add", requester: { kind: "local" }, version: "1.0.0", atMs: 1 }),
     () => ending.abort(),
   ];
-  const sleep = async (ms: number): Promise<void> => void changes[pausesMs.push(ms) - 1]?.();
+  const sleep = async (ms: number): Promise<void> => {
+    pausesMs.push(ms);
+    changes.shift()?.();
+  };
   await createArrayWatcher({
     host: { ...host, clock: { ...host.clock, sleep } },
     state,

@@ -125,7 +125,10 @@ test.each([
 ] as const)("chooses the poll interval of a node that %s", async (_, known, expectedMs) => {
   const { host } = machine();
   const [ending, pausesMs] = [new AbortController(), [] as number[]];
-  const sleep = async (ms: number): Promise<void> => void (pausesMs.push(ms), ending.abort());
+  const sleep = async (ms: number): Promise<void> => {
+    pausesMs.push(ms);
+    ending.abort();
+  };
   await createVipWatcher({
     host: { ...host, clock: { ...host.clock, sleep } },
     state: createInMemoryState(),
