@@ -30,6 +30,17 @@ export function createRealSystemd(exec: Exec, files: Pick<Files, "keep">): Syste
     const changed = await act([verb, "--", unit], RELOAD_TIMEOUT_MS);
     return changed.ok ? files.keep("/etc/systemd/system/") : changed;
   };
+  const show = (units: readonly string[]) => systemctl(["show", `--property=${PROPERTIES}`, "--", ...units]);
+  /** Callers that ask for a status at the same time share one systemctl, which prints a block for each unit. */
+  let nextQuery: { readonly units: string[]; readonly output: ReturnType<typeof show> } | undefined;
+  const scheduleQuery = () => {
+    const units: string[] = [];
+    const output = Promise.resolve().then(() => {
+      nextQuery = undefined;
+      return show(units);
+    });
+    return { units, output };
+  };
 
   return {
     daemonReload: () => act(["daemon-reload"], RELOAD_TIMEOUT_MS),
@@ -41,16 +52,26 @@ export function createRealSystemd(exec: Exec, files: Pick<Files, "keep">): Syste
     disable: (unit) => change("disable", unit),
     resetFailed: (unit) => act(["reset-failed", "--", unit]),
     async status(unit) {
-      const output = await systemctl(["show", `--property=${PROPERTIES}`, "--", unit]);
+      const { units, output: pending } = (nextQuery ??= scheduleQuery());
+      if (!units.includes(unit)) units.push(unit);
+      let output = await pending;
+      if (units.length > 1 && (output.ok || output.error.code !== "systemd-timeout")) {
+        const blocks = output.ok ? output.value.split("\n\n") : [];
+        // One invalid name fails the whole query, and must not hide the other units.
+        output = blocks.length === units.length ? ok(blocks[units.indexOf(unit)] ?? "") : await show([unit]);
+      }
       return output.ok ? ok(parseUnitStatus(output.value)) : output;
     },
-    async journalTail(unit, lines) {
-      const argv = ["journalctl", "--boot", "--no-pager", "--output=cat", `--lines=${lines}`, `--unit=${unit}`];
+    async journalTail(unit, lines, sinceMs) {
+      // With --lines, journalctl steps back through that many entries even if they are older than --since.
+      const range = sinceMs === undefined ? `--lines=${lines}` : `--since=@${Math.floor(sinceMs / 1000)}`;
+      const argv = ["journalctl", "--boot", "--no-pager", "--output=cat", range, `--unit=${unit}`];
       const result = await exec({ argv, timeoutMs: 20_000 });
       if (result.exitCode !== 0) {
         return err(appError("journal", `failed to read the journal of ${unit}`, { details: lastLines(result.stderr) }));
       }
-      return ok(result.stdout.split("\n").filter((line) => line !== ""));
+      const found = result.stdout.split("\n").filter((line) => line !== "");
+      return ok(sinceMs === undefined ? found : found.slice(-lines));
     },
   };
 }
