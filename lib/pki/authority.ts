@@ -5,6 +5,7 @@ import type * as types from "@peculiar/x509";
 import type { AppError } from "../core/app-error.ts";
 import { findBase64CertificateHint } from "../core/base64-pem.ts";
 import { fail } from "../core/app-error.ts";
+import { createLastValueCache } from "../core/memoize.ts";
 import type { Result } from "../core/result.ts";
 import { ok } from "../core/result.ts";
 import { formatTooLarge } from "../core/size.ts";
@@ -21,6 +22,9 @@ export interface OperatorCa {
 }
 
 const MAX_PEM_CHARS = 64 * 1024;
+
+/** Parsing takes milliseconds, and a process usually has only one CA. */
+const lastParsed = createLastValueCache<Result<OperatorCa, AppError>>();
 
 /**
  * Parses text that must be exactly one PEM CA certificate with keyCertSign. Expiry is not checked, because an already
@@ -44,6 +48,10 @@ export function parseOperatorCa(pem: string): Result<OperatorCa, AppError> {
     const hint = findBase64CertificateHint(pem);
     return fail("ca-count", message, hint === undefined ? {} : { hint });
   }
+  return lastParsed(pem, () => parseCaCertificate(pem));
+}
+
+function parseCaCertificate(pem: string): Result<OperatorCa, AppError> {
   let certificate: X509Certificate;
   let parsed: types.X509Certificate;
   try {

@@ -1,5 +1,6 @@
 /** The API as a Hono app. Each route is registered with the middleware that its declaration asks for. */
 import { type Handler, Hono } from "hono";
+import { TrieRouter } from "hono/router/trie-router";
 
 import { MEDIA_PROOF_PATH } from "../../lib/pki/media-proof.ts";
 import { RESTORE_PEER_CHECK_ROUTE } from "../restore/peer-message.ts";
@@ -29,7 +30,8 @@ const ROUTES_WITHOUT_ROLE = [
 ] as const;
 
 export function createApi(services: ApiServices): Hono<ApiHonoEnv> {
-  const app = new Hono<ApiHonoEnv>();
+  // By default, Hono first tries to compile the routes into one regular expression, which fails for this API.
+  const app = new Hono<ApiHonoEnv>({ router: new TrieRouter() });
   app.use(async (c, next) => {
     await next();
     c.res.headers.set("corium-version", services.version);
