@@ -48,14 +48,18 @@ export const strictOpenApiDocument = JSON.parse(
   forbidExtraFields,
 ) as OpenApiDocument;
 
-const ajv = new Ajv2020({ allowUnionTypes: true, validateSchema: false, inlineRefs: false });
+// Optimizing a validator takes longer than all of its calls.
+const ajv = new Ajv2020({ allowUnionTypes: true, validateSchema: false, inlineRefs: false, code: { optimize: false } });
 ajv.addSchema({ $id: "page", $defs: strictOpenApiDocument.components.schemas });
+
+const pathPatterns = Object.entries(strictOpenApiDocument.paths).map(([path, methods]) => ({
+  pattern: new RegExp(`^${path.replaceAll(/\{\w+\}/g, "[^/]+")}$`),
+  methods,
+}));
 
 export function findOpenApiOperation(method: string, target: string): OpenApiOperation | undefined {
   const { pathname } = new URL(target, "http://node");
-  const fits = (path: string): boolean => new RegExp(`^${path.replaceAll(/\{\w+\}/g, "[^/]+")}$`).test(pathname);
-  const [, methods] = Object.entries(strictOpenApiDocument.paths).find(([path]) => fits(path)) ?? [];
-  return methods?.[method.toLowerCase()];
+  return pathPatterns.find(({ pattern }) => pattern.test(pathname))?.methods[method.toLowerCase()];
 }
 
 function headerViolations({ headers: described = {} }: ResponseDescription, headers: Headers): readonly string[] {

@@ -61,9 +61,12 @@ export function fakeFiles({ call, image: imageFiles, keptEtc, nowMs, onWrite }: 
       err(appError("EIO", `${name.split(" ")[1] ?? name} cannot be read or written: disk I/O error`)),
     );
 
-  const normalize = (path: string): string => (path.length > 1 ? path.replace(/\/+$/, "") : path);
-  const hasBelow = (map: Map<string, FakeNode>, path: string): boolean =>
-    [...map.keys()].some((other) => other.startsWith(path === "/" ? "/" : `${path}/`));
+  const normalize = (path: string): string => (path.length > 1 && path.endsWith("/") ? path.replace(/\/+$/, "") : path);
+  function hasBelow(map: Map<string, FakeNode>, path: string): boolean {
+    const prefix = path === "/" ? "/" : `${path}/`;
+    for (const other of map.keys()) if (other.startsWith(prefix)) return true;
+    return false;
+  }
   const resolve = (path: string, depth = 0): string => {
     const node = live.get(normalize(path));
     if (node?.kind !== "symlink" || node.target === undefined || depth > 10) return normalize(path);
