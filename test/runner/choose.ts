@@ -21,7 +21,7 @@ With PART-OF-A-PATH, runs the files of any tier that have it in their path, with
   --seed N        replace every fixed seed
   --k0s FILE|sim  use this k0s, or the simulator, in container tests (or set CORIUM_K0S)
   --images FILE   give container nodes this image bundle (or set CORIUM_K0S_IMAGES)
-  --jobs N        run N processes at once; the default is the number of CPUs
+  --jobs N        keep N CPUs busy; the default is all of them
   --list          print the selected files and run nothing
   --list-needs    print what the selected files need and run nothing`;
 

@@ -17,6 +17,17 @@ const BASE_PROGRAMS = `
   .trim()
   .split(/\s+/);
 
+/**
+ * Makes Bun's two optimizing compilers wait 15 times as long. By default they take a third of the CPU time of the
+ * in-memory tests, mostly for code that is not hot enough to repay it.
+ */
+const JIT_SETTINGS: Environment = {
+  BUN_JSC_thresholdForOptimizeAfterWarmUp: "15000",
+  BUN_JSC_thresholdForOptimizeAfterLongWarmUp: "15000",
+  BUN_JSC_thresholdForOptimizeSoon: "15000",
+  BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "960000",
+};
+
 const MEMORY_DIRECTORY = "/dev/shm";
 const MIN_FREE_MEMORY_BYTES = 3 * 1024 ** 3;
 
@@ -57,7 +68,7 @@ export function createTestEnvironment(): TestEnvironment {
       // Color codes would hide the headings at which the output of a shared process is split.
       FORCE_COLOR: undefined,
       ...(kind === "fast" && { PATH: bin }),
-      ...((kind === "fast" || path.startsWith("test/crash/")) && { TMPDIR: directory }),
+      ...((kind === "fast" || path.startsWith("test/crash/")) && { TMPDIR: directory, ...JIT_SETTINGS }),
     }),
     [Symbol.dispose]: () => rmSync(directory, { recursive: true, force: true }),
   };

@@ -11,8 +11,11 @@ export interface TestFileInputs {
   readonly paths: readonly string[];
   /** A hash of the names, modes and contents of the inputs. */
   readonly hash: string;
-  /** Checks whether an input was modified or removed since the repository was scanned. */
-  readonly haveChanged: () => boolean;
+  /**
+   * Checks whether an input was modified or removed since the repository was scanned. Files that ended together share
+   * `checked`, so that each input is inspected once.
+   */
+  readonly haveChanged: (checked: Map<string, boolean>) => boolean;
 }
 
 const COMMON_INPUTS = ["bun.lock", "bunfig.toml", "package.json", "tsconfig.json", "dev", "test/runner/preload.ts"];
@@ -87,6 +90,7 @@ export function scanTestInputs(repository: string): (file: Pick<TestFile, "path"
   }
 
   const sources = new Map(all.map((path) => [path, readSource(path)]));
+  const hasChanged = (path: string): boolean => stampOf(join(repository, path)) !== sources.get(path)?.stamp;
   return ({ path, kind }) => {
     const bootsImage = kind === "vm" || kind === "container";
     const reached = new Set([path, ...COMMON_INPUTS, ...(bootsImage ? all.filter(isInImage) : [])]);
@@ -102,7 +106,7 @@ export function scanTestInputs(repository: string): (file: Pick<TestFile, "path"
       hash: createHash("sha256")
         .update(paths.map((each) => sources.get(each)?.hash).join(""))
         .digest("hex"),
-      haveChanged: () => paths.some((each) => stampOf(join(repository, each)) !== sources.get(each)?.stamp),
+      haveChanged: (checked) => paths.some((each) => checked.getOrInsertComputed(each, hasChanged)),
     };
   };
 }

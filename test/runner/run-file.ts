@@ -36,7 +36,7 @@ export const PART_PATTERNS = { fast: /^(?![\s\S]*\[needs )/, system: /\[needs / 
 
 /** The limits only catch hangs. They are generous because a loaded machine is many times slower. */
 const CASE_TIMEOUT_MS = 120_000;
-const BUDGET_PER_EXTRA_FILE_SECONDS = 20;
+const BUDGET_PER_EXTRA_FILE_SECONDS = 10;
 
 /** Unlike `RegExp.escape`, this keeps the pattern readable in Bun's messages. */
 const escapePattern = (text: string): string => text.replaceAll(/[\\^$.*+?()[\]{}|]/g, "\\$&");

@@ -1,29 +1,40 @@
 /** Runs several fast files in one process, which loads and JIT-compiles their common modules only once. */
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import type { TestFile } from "./files.ts";
 import { splitJunitReport, splitTestOutput } from "./report.ts";
 import { testOutputBasePath } from "./results.ts";
 import { evaluateRun, PART_PATTERNS, runBunTest, type TestFileRun, type TestFileRunOptions } from "./run-file.ts";
 
+/** The results arrive only when the process ends, which can take minutes. */
+const PROGRESS_INTERVAL_MS = 30_000;
+
+function formatProgress(log: string, paths: readonly string[]): string {
+  const started = [...splitTestOutput(log, paths).keys()];
+  return `     …  file ${started.length} of the ${paths.length} in its process: ${started.at(-1) ?? "starting"}`;
+}
+
 /** Returns one run for each file. A file that ends or hangs the process fails, and the others run again without it. */
 export async function runInSharedProcess(
   files: readonly TestFile[],
   options: TestFileRunOptions,
+  print: (line: string) => void,
 ): Promise<readonly TestFileRun[]> {
   const [first] = files;
   if (first === undefined || options.signal.aborted) return [];
-  const whole = await runBunTest([first, ...files.slice(1)], options, PART_PATTERNS.fast);
-  const outputs = splitTestOutput(
-    whole.output,
-    files.map(({ path }) => path),
+  const paths = files.map(({ path }) => path);
+  const logPath = `${testOutputBasePath(options.repository, first.path)}.log`;
+  const progress = setInterval(() => print(formatProgress(readFileSync(logPath, "utf8"), paths)), PROGRESS_INTERVAL_MS);
+  const whole = await runBunTest([first, ...files.slice(1)], options, PART_PATTERNS.fast).finally(() =>
+    clearInterval(progress),
   );
+  const outputs = splitTestOutput(whole.output, paths);
   for (const [path, output] of outputs) writeFileSync(`${testOutputBasePath(options.repository, path)}.log`, output);
   const lastPath = [...outputs.keys()].at(-1);
   const last = files.find(({ path }) => path === lastPath) ?? first;
   if (whole.xml === undefined || whole.isOverBudget) {
     const others = files.filter((file) => file !== last);
     const failed = evaluateRun(last, { ...whole, xml: undefined, output: outputs.get(last.path) ?? whole.output });
-    return [failed, ...(await runInSharedProcess(others, options))];
+    return [failed, ...(await runInSharedProcess(others, options, print))];
   }
 
   const reports = splitJunitReport(whole.xml);

@@ -113,16 +113,17 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
   }
 
   async function runShared(batch: readonly TestFile[]): Promise<void> {
+    const checkedInputs = new Map<string, boolean>();
     if (cases !== undefined) for (const file of batch) await run(file);
-    else for (const fileRun of await runInSharedProcess(batch, runOptions)) record(fileRun);
+    else for (const fileRun of await runInSharedProcess(batch, runOptions, print)) record(fileRun, checkedInputs);
   }
 
-  function record(fileRun: TestFileRun): void {
+  function record(fileRun: TestFileRun, checkedInputs = new Map<string, boolean>()): void {
     const { file, seconds } = fileRun;
     // A file that was stopped has neither passed nor failed.
     if (signal.aborted) return;
     const inputs = inputsOf(file);
-    const wasEdited = inputs.haveChanged();
+    const wasEdited = inputs.haveChanged(checkedInputs);
     const { passed, failed, reasons } = fileRun.verdict;
     const result: TestFileResult = {
       commit: wasEdited && !commit.endsWith(DIRTY_COMMIT_SUFFIX) ? `${commit}${DIRTY_COMMIT_SUFFIX}` : commit,

@@ -63,14 +63,15 @@ test("the system tier builds no installed disk, and one job runs one file at a t
   expect([started.length, started.includes("disk"), together]).toEqual([11, false, []]);
 });
 
-test("each fast file runs in one batch, and the batches do not depend on the number of jobs", async () => {
-  const files = Array.from({ length: 200 }, (_, at) => parseTestFile(`${at}.test.ts`, ""));
-  async function listBatches(jobs: number) {
-    const batches: (readonly TestFile[])[] = [];
-    await observe(files, { jobs, runShared: async (batch) => void batches.push(batch) });
-    return batches;
-  }
-  const batches = await listBatches(1);
+test.each([
+  [200, 1, 1],
+  [200, 2, 3],
+  [200, 16, 4],
+  [10, 2, 1],
+])("each of %d fast files runs once; with %d jobs, the number of processes is %d", async (length, jobs, processes) => {
+  const files = Array.from({ length }, (_, at) => parseTestFile(`${at}.test.ts`, ""));
+  const batches: (readonly TestFile[])[] = [];
+  await observe(files, { jobs, runShared: async (batch) => void batches.push(batch) });
   expect(batches.flat()).toContainAllValues(files);
-  expect(await listBatches(3)).toEqual(batches);
+  expect([batches.flat().length, batches.length]).toEqual([length, processes]);
 });

@@ -7,13 +7,17 @@ const VMS_AT_ONCE = 2;
 /** Nodes with the simulator wait for about 60 % of the time. */
 const CONTAINER_FILES_AT_ONCE = 3;
 
-/** Larger batches repeat less loading and compiling, but report later and balance worse between the workers. */
-const FILES_PER_BATCH = 60;
+/** Fewer files than this are not worth a second process. */
+const FILES_PER_PROCESS = 60;
 
-/** Divides the files into batches that do not depend on timing or on the number of jobs, so that a run can be repeated. */
-function divideIntoBatches(files: readonly TestFile[]): (readonly TestFile[])[] {
+/**
+ * Divides the fast files into one batch for each process, because every process loads and JIT-compiles the program
+ * again. The batches do not depend on timing, so a run with the same number of jobs repeats them.
+ */
+function divideIntoBatches(files: readonly TestFile[], jobs: number): (readonly TestFile[])[] {
   const sorted = files.toSorted((a, b) => (a.path < b.path ? -1 : 1));
-  const count = Math.ceil(sorted.length / FILES_PER_BATCH);
+  // The extra process uses the CPU while another one waits for a timer or a child process.
+  const count = Math.min(jobs === 1 ? 1 : jobs + 1, Math.ceil(sorted.length / FILES_PER_PROCESS));
   // Dealing the files out spreads each directory of slow tests over all batches.
   return Array.from({ length: count }, (_, batch) => sorted.filter((_file, index) => index % count === batch));
 }
@@ -52,7 +56,8 @@ export async function runTestSchedule(files: readonly TestFile[], options: TestS
     if (queue.length > 0 && (await options.buildContainerNodeRootfs())) await drain(queue, workers);
   };
 
-  await drainQueue(divideIntoBatches(queueOf(({ kind }) => kind === "fast")), options.jobs, options.runShared);
+  const fast = queueOf(({ kind }) => kind === "fast");
+  await Promise.all(divideIntoBatches(fast, options.jobs).map(options.runShared));
 
   // Containers would starve the VM, so one worker runs them after it, and then helps with the system files.
   const system = queueOf(({ kind }) => kind === "system");
