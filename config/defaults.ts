@@ -19,13 +19,15 @@ export function withDocumentDefaults(input: DocumentBeforeDefaults): Document {
     const shape = selectUnionBranch(getSchemaShape(schema), value);
     if (shape.kind === "list") return (value as unknown[]).map((item) => fill(shape.item, item, depth + 1));
     if (shape.kind !== "map") return value;
-    const filled = Object.entries(shape.fields).map(
-      ([key, field]) => [key, fill(field, getValueAtPath(value, [key]), depth + 1)] as const,
-    );
     // Below the top-level blocks, keys keep the order they were written in, because messages quote entries and
     // selectors.
-    const ordered = { ...(depth > 1 ? value : {}), ...Object.fromEntries(filled) };
-    return Object.fromEntries(Object.entries(ordered).filter(([, item]) => item !== undefined));
+    const filled: Record<string, unknown> = depth > 1 ? { ...value } : {};
+    for (const key in shape.fields) {
+      const item = fill(shape.fields[key] as z.core.$ZodType, getValueAtPath(value, [key]), depth + 1);
+      if (item !== undefined) filled[key] = item;
+      else if (key in filled) delete filled[key];
+    }
+    return filled;
   }
   return fill(documentSchema, input, 0) as Document;
 }

@@ -1,4 +1,5 @@
 import type { Finding } from "../lib/core/finding.ts";
+import { createLastValueCache } from "../lib/core/memoize.ts";
 import { limitFindings } from "./limit-findings.ts";
 import { withDocumentDefaults } from "./defaults.ts";
 import type { Document } from "./document.ts";
@@ -58,10 +59,22 @@ export const NOW_MS_FOR_APPLIED_DOCUMENT = Number.NaN;
 
 const ROOT_KEYS = Object.keys(documentSchema.shape);
 
+/** A node reads the document that it runs for most requests, and several times for each change. */
+const lastAppliedDocument = createLastValueCache<ParsedDocument>();
+
+/** A larger document is not kept, because its positions take many times its size in memory. */
+const MAX_KEPT_CHARS = 32 * 1024;
+
 /**
  * Parses and validates a document, standalone or inside a cloud-config. It does not access the network, disk or clock.
  */
 export function parseDocument(text: string | Uint8Array, options: ParseDocumentOptions): ParsedDocument {
+  const parse = (): ParsedDocument => decodeAndValidate(text, options);
+  const isKept = Number.isNaN(options.nowMs) && typeof text === "string" && text.length <= MAX_KEPT_CHARS;
+  return isKept ? lastAppliedDocument(JSON.stringify([text, options]), parse) : parse();
+}
+
+function decodeAndValidate(text: string | Uint8Array, options: ParseDocumentOptions): ParsedDocument {
   const read = decodeYamlDocument(text, ROOT_KEYS);
   const parseContext = { places: read.places, isRunning: Number.isNaN(options.nowMs) };
   const decoded = read.root === undefined ? read : { ...read, root: reparseFreeFormAsYaml11(read.root, parseContext) };

@@ -19,6 +19,12 @@ function maskFile(path: string, text: string, key: string): string {
 /** The most added or removed lines that the diff searches for. The search takes quadratic time. */
 const MAX_EDIT_LENGTH = 3000;
 
+/** Counts the lines of `text` that `other` does not have anywhere. Every diff has at least that many edits. */
+function countUnmatchedLines(text: string, other: string): number {
+  const known = new Set(other.split("\n"));
+  return text.split("\n").filter((line) => line !== "" && !known.has(line)).length;
+}
+
 /** Formats a whole file as one removed or added hunk, for files that differ too much to diff. */
 function wholeHunk(sign: "-" | "+", text: string): string {
   if (text === "") return "";
@@ -41,8 +47,10 @@ export function formatMaskedDiff(
   const names = [old === undefined ? "/dev/null" : `a${path}`, next === undefined ? "/dev/null" : `b${path}`] as const;
   const before = old === undefined ? "" : maskFile(path, old, fingerprintKey);
   const after = next === undefined ? "" : maskFile(path, next, fingerprintKey);
-  const text =
-    createTwoFilesPatch(...names, before, after, "", "", { context: 3, maxEditLength: MAX_EDIT_LENGTH }) ??
-    `--- ${names[0]}\n+++ ${names[1]}\n${wholeHunk("-", before)}${wholeHunk("+", after)}`;
+  const isTooDifferent = countUnmatchedLines(before, after) + countUnmatchedLines(after, before) > MAX_EDIT_LENGTH;
+  const patch = isTooDifferent
+    ? undefined
+    : createTwoFilesPatch(...names, before, after, "", "", { context: 3, maxEditLength: MAX_EDIT_LENGTH });
+  const text = patch ?? `--- ${names[0]}\n+++ ${names[1]}\n${wholeHunk("-", before)}${wholeHunk("+", after)}`;
   return text.replace(/^=+\n/, "").replace(/^((?:---|\+\+\+) .*)\t$/gm, "$1");
 }
