@@ -33,6 +33,7 @@ import { createResetService } from "../../supervisor/operations/reset-service.ts
 import { type StatusCollectors, createNodeStatusService } from "../../supervisor/status/status.ts";
 import { createEncryptedVolumeService } from "../../supervisor/node/volumes.ts";
 import { recordOpenApiViolations } from "../openapi/validate-response.ts";
+import { writeEmptyDatabase } from "../support/copied-database.ts";
 import { type FakeHost, type FakeUnit, fakeHost } from "../support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../support/fake-k0s.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
@@ -73,6 +74,7 @@ export async function startStoryNode(
 ): Promise<StoryNode> {
   const directory = mkdtempSync(join(tmpdir(), "corium-story-"));
   const real = { database: join(directory, "corium.db"), marker: join(directory, "bootstrapped") };
+  writeEmptyDatabase(real.database);
   const opened = openState(real);
   if (!opened.ok) throw new Error(opened.error.message);
   const state = opened.value;

@@ -6,7 +6,8 @@ import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { renderNodeConfig } from "../../render/node-config.ts";
 import { isOperationFinished, type Operation } from "../../api/records.ts";
-import { createInMemoryState, openState, type NodeStateStore } from "../../state/open.ts";
+import { createStateStore, openState, type NodeStateStore } from "../../state/open.ts";
+import { copyDatabase, writeEmptyDatabase } from "./copied-database.ts";
 import { fakeHost, type FakeHost } from "./fake-host.ts";
 import { type FakeK0s, fakeK0s } from "./fake-k0s.ts";
 import { recordBaseline } from "./in-service.ts";
@@ -46,7 +47,8 @@ export function createApplyTestNode(
   const directory = mkdtempSync(join(tmpdir(), "corium-apply-"));
   directories.push(directory);
   const paths = { database: join(directory, "corium.db"), marker: join(directory, "marker") };
-  const memory = isInMemory ? createInMemoryState() : undefined;
+  const memory = isInMemory ? createStateStore(copyDatabase()) : undefined;
+  if (!isInMemory) writeEmptyDatabase(paths.database);
   const open = (): NodeStateStore => {
     if (memory !== undefined) return memory;
     const state = openState(paths);

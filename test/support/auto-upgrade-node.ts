@@ -10,11 +10,12 @@ import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { createInMemoryState } from "../../state/open.ts";
+import { createStateStore } from "../../state/open.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import type { AutoUpgradeDependencies } from "../../supervisor/upgrade/auto/model.ts";
 import { buildAutoUpgradeStatus } from "../../supervisor/upgrade/auto/report.ts";
 import { createCurrentDocumentReader } from "../../supervisor/node/current-document.ts";
+import { copyDatabase } from "./copied-database.ts";
 import { fakeHost } from "./fake-host.ts";
 import { type FakeK0s, fakeK0s } from "./fake-k0s.ts";
 import { fakeKube } from "./fake-k0s/kube.ts";
@@ -64,7 +65,7 @@ export function createAutoUpgradeNode(
     programs: { k0s: cluster.program },
     units: { "corium-upgrade-finish.service": {}, "corium-upgrade-grant.service": {} },
   });
-  const state = createInMemoryState();
+  const state = createStateStore(copyDatabase());
   recordBaseline(state, document);
   const baseline = state.baseline.get();
   if (baseline !== undefined) state.baseline.set({ ...baseline, hostname });

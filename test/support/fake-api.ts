@@ -18,8 +18,9 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import { createInMemoryState } from "../../state/open.ts";
+import { createStateStore } from "../../state/open.ts";
 import { findOpenApiViolations } from "../openapi/validate-response.ts";
+import { copyDatabase } from "./copied-database.ts";
 import type { FakeHost, FakeHostOptions } from "./fake-host.ts";
 import { fakeHost } from "./fake-host.ts";
 
@@ -66,7 +67,7 @@ export const readFakeClaimCode = (fake: FakeHost): string =>
 export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = {}): Promise<FakeApi> {
   const fake = fakeHost(options);
   const paths = nodePaths();
-  const state = options.state ?? createInMemoryState();
+  const state = options.state ?? createStateStore(copyDatabase());
   const opened = await loadOrCreateClaimCode(fake, paths.enrollment, "SHA256:server");
   if (!opened.ok) throw new Error(opened.error.message);
   const pokes = { count: 0 };

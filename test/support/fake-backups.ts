@@ -6,8 +6,9 @@ import { K0S_BACKUP_UNIT, K0S_BACKUP_ARCHIVE_NAME, K0S_BACKUP_STAGING_LINK } fro
 import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { createInMemoryState, type NodeStateStore } from "../../state/open.ts";
+import { createStateStore, type NodeStateStore } from "../../state/open.ts";
 import type { BackupDependencies } from "../../supervisor/backup/model.ts";
+import { copyDatabase } from "./copied-database.ts";
 import { type FakeHost, fakeHost, type FakeHostOptions, type FakeUnit } from "./fake-host.ts";
 import { fakeK0s, k0sError } from "./fake-k0s.ts";
 import { recordBaseline } from "./in-service.ts";
@@ -111,7 +112,7 @@ export function createBackupTestNode(document: string, options: FakeHostOptions 
     ...options,
   });
   host.put("/var/lib/corium/etc/corium/secrets/registry", `secret ${PLAINTEXT_MARKER}`, { mode: 0o600 });
-  const state = createInMemoryState();
+  const state = createStateStore(copyDatabase());
   recordBaseline(state, document, { atMs: host.clock.nowMs(), addresses: { apiAddress: "192.0.2.11" } });
   return installFakeBackups(host, state);
 }

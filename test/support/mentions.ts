@@ -91,11 +91,17 @@ const field = new RegExp(
 const notAField =
   /\.(?:ya?ml|json|ts|tar\.gz)$|\.example\.|kubernetes|k8s|k0sproject|^cluster\.local$|^ups\.status$|^luks\[X\]\.(?:key|recoveryKey)$/;
 
+const withoutBrackets = (path: string): string => path.replaceAll(/\[[^\]]*\]/g, "");
+/** Most mentions are found here. `explainField` knows more forms, but documents every field on each call. */
+const documentFields = new Set(explainAllFields().map(({ pattern }) => withoutBrackets(pattern)));
+
 /** Reports the field paths in the text, such as `cluster.endpoint`, that the schema does not have. */
 export const findUnknownDocumentFields = (text: string): readonly string[] =>
   (text.match(field) ?? [])
     .map((path) => path.replace(/X$/, ""))
-    .filter((path) => !notAField.test(path) && "near" in explainField(path));
+    .filter(
+      (path) => !notAField.test(path) && !documentFields.has(withoutBrackets(path)) && "near" in explainField(path),
+    );
 
 const routes = [
   ...AUTHENTICATED_ROUTES.map(({ path }) => path),

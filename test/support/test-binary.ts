@@ -1,5 +1,6 @@
-import { constants, copyFileSync, existsSync, renameSync } from "node:fs";
+import { constants, copyFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
+import { runBuildTool } from "../../iso/build/run.ts";
 import { compileBinary } from "../../iso/compile.ts";
 
 const compile = (path: string): void => compileBinary(join(import.meta.dir, "../../main.ts"), path, "1.2.3");
@@ -9,11 +10,12 @@ export function installTestBinary(path: string): void {
   const fixtures = process.env["DEV_TEST_FIXTURES"];
   if (fixtures === undefined) return compile(path);
   const shared = join(fixtures, "corium");
-  if (!existsSync(shared)) {
-    // Another test process may be compiling it at the same time.
-    const draft = join(fixtures, String(process.pid), "corium");
-    compile(draft);
-    renameSync(draft, shared);
-  }
+  // The lock makes this process wait if another one is compiling the program already.
+  if (!existsSync(shared)) runBuildTool(["flock", `${shared}.lock`, process.execPath, import.meta.path, shared]);
   copyFileSync(shared, path, constants.COPYFILE_FICLONE);
+}
+
+if (import.meta.main) {
+  const [path = ""] = process.argv.slice(2);
+  if (!existsSync(path)) compile(path);
 }

@@ -6,6 +6,7 @@ import { parse } from "yaml";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 import type { FakeHost } from "../fake-host.ts";
 import { type K0sCall, type K0sOutput, notFound } from "./call.ts";
+import { parseK0sConfig } from "./config.ts";
 
 interface Spec {
   chartName: string;
@@ -69,7 +70,7 @@ export function fakeCharts(fails: FakeCharts["fails"]): FakeCharts {
   let isHelmRunning = false;
 
   function start(fake: FakeHost): void {
-    const config = parse(fake.text("/etc/k0s/k0s.yaml") ?? "{}") as {
+    const config = parseK0sConfig(fake.text("/etc/k0s/k0s.yaml") ?? "{}") as {
       spec?: { extensions?: { helm?: { charts?: Configured[] } } };
     };
     const configured = config.spec?.extensions?.helm?.charts ?? [];

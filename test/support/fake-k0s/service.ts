@@ -1,7 +1,7 @@
 /** The unit of the fake k0s. It becomes ready a few probes after starting, and can reject a config or crash-loop. */
-import { parse } from "yaml";
 import type { FakeHost } from "../fake-host.ts";
 import { k0sError } from "./call.ts";
+import { parseK0sConfig } from "./config.ts";
 import type { K0sCommand, K0sState } from "./model.ts";
 
 const POISONED = "failed to start controller node components: APIServer health-check timed out";
@@ -57,7 +57,7 @@ export const install: K0sCommand = ({ args, host }, k0s) => {
 
 export const validateConfig: K0sCommand = ({ flag, host }, k0s) => {
   const text = host.text(flag("--config") ?? "") ?? "";
-  parse(text, { version: "1.1" });
+  parseK0sConfig(text);
   if (text.includes("<secret:")) return k0sError("a placeholder was left in the config");
   return k0s.invalid !== undefined && text.includes(k0s.invalid)
     ? k0sError(`spec: ${k0s.invalid} is not supported\nanother problem`)
