@@ -10,16 +10,44 @@ const CONTAINER_FILES_AT_ONCE = 3;
 /** Fewer files than this are not worth a second process. */
 const FILES_PER_PROCESS = 60;
 
+/** These take about 40 % of the fast tier's time, and the slowest come first. The list affects only the balance. */
+const SLOW_FAST_FILES = [
+  "test/stories/cluster-life",
+  "test/stories/cluster-grow",
+  "test/cluster-model/random-edits",
+  "test/stories/upgrade-cluster",
+  "test/stories/cluster-identity",
+  "supervisor/upgrade/auto/grant",
+  "test/stories/cluster-apply",
+  "supervisor/server/routes/restore-new-machine",
+  "test/stories/move",
+  "test/stories/upgrade",
+  "config/load.property",
+  "test/stories/cluster-shutdown",
+  "test/machines/storage-properties",
+  "test/stories/upgrade-chain",
+  "test/stories/cluster-move",
+  "supervisor/first-boot/bootstrap",
+  "test/stories/virtual-ip",
+  "apply/apply-document",
+].map((name) => `${name}.test.ts`);
+
+const byPath = (a: TestFile, b: TestFile): number => (a.path < b.path ? -1 : 1);
+
 /**
  * Divides the fast files into one batch for each process, because every process loads and JIT-compiles the program
  * again. The batches do not depend on timing, so a run with the same number of jobs repeats them.
  */
 function divideIntoBatches(files: readonly TestFile[], jobs: number): (readonly TestFile[])[] {
-  const sorted = files.toSorted((a, b) => (a.path < b.path ? -1 : 1));
   // The extra process uses the CPU while another one waits for a timer or a child process.
-  const count = Math.min(jobs === 1 ? 1 : jobs + 1, Math.ceil(sorted.length / FILES_PER_PROCESS));
-  // Dealing the files out spreads each directory of slow tests over all batches.
-  return Array.from({ length: count }, (_, batch) => sorted.filter((_file, index) => index % count === batch));
+  const count = Math.min(jobs === 1 ? 1 : jobs + 1, Math.ceil(files.length / FILES_PER_PROCESS));
+  const slow = SLOW_FAST_FILES.flatMap((slowPath) => files.filter(({ path }) => path === slowPath));
+  const dealt = [...slow, ...files.filter((file) => !slow.includes(file)).toSorted(byPath)];
+  // The files are dealt out back and forth, so that no batch gets the slowest file of every round.
+  const batchOf = (index: number): number => Math.min(index % (2 * count), 2 * count - 1 - (index % (2 * count)));
+  return Array.from({ length: count }, (_, batch) =>
+    dealt.filter((_file, index) => batchOf(index) === batch).toSorted(byPath),
+  );
 }
 
 async function drainQueue<T>(queue: T[], workers: number, work: (item: T) => Promise<void>): Promise<void> {
