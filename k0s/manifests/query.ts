@@ -27,6 +27,8 @@ const JOURNAL_TIMEOUT_MS = 20_000;
 const TOUCH_TIMEOUT_MS = 10_000;
 const JOURNAL_LINES = 5_000;
 const MAX_FILE_BYTES = 2 * 1024 * 1024;
+/** A journal range that is shorter than this needs no limit on its lines. */
+const SHORT_RANGE_MS = 60_000;
 
 export const manifestStackPath = (stack: string): string => `${K0S_MANIFESTS_DIR}/${stack}`;
 
@@ -49,7 +51,8 @@ export async function readManifestRejections(
     "--output-fields=MESSAGE",
     "--unit=k0scontroller.service",
     `--since=@${since}`,
-    `--lines=${JOURNAL_LINES}`,
+    // With --lines, journalctl steps back through that many entries even if they are older than --since.
+    ...(host.clock.nowMs() - afterMs < SHORT_RANGE_MS ? [] : [`--lines=${JOURNAL_LINES}`]),
   ];
   const result = await host.exec({ argv, timeoutMs: JOURNAL_TIMEOUT_MS });
   if (result.exitCode !== 0) return undefined;

@@ -84,6 +84,40 @@ test("retries a manifest rejected by a webhook with backoff, and reports it once
   expect(later.told).toEqual([expect.stringContaining("info: ")]);
 });
 
+test("reads the whole journal only once on a healthy node", async () => {
+  const node = controller(MAP);
+  await runWatch(node, [[5 * MINUTE, () => undefined]]);
+  const reads = node.host.calls.filter((call) => call.includes("journalctl"));
+  expect(reads.length).toBeGreaterThan(5);
+  expect(reads.filter((call) => /--since=@0\b|--lines/.test(call))).toHaveLength(1);
+});
+
+test("also searches the lines that were logged just after the clock was set back", async () => {
+  const { host, stacks } = controller(MAP);
+  let setBackToMs = 0;
+  const searchedFromMs: number[] = [];
+  host.programs.set("journalctl", (request, fake) => {
+    if (setBackToMs > 0) searchedFromMs.push(1000 * Number(/--since=@(\d+)/.exec(request.argv.join(" "))?.[1]));
+    return stacks.journalctl(request, fake);
+  });
+  await runWatch({ host, stacks }, [
+    [100, () => host.setNow((setBackToMs = host.clock.nowMs() - 3_600_000))],
+    [200, () => undefined],
+  ]);
+  // The clock may have changed at any time since the poll 30 seconds earlier.
+  expect(searchedFromMs[0]).toBeLessThanOrEqual(setBackToMs - 30_000);
+});
+
+test("asks systemd only once while the k0s process exists and nothing is rejected", async () => {
+  const node = controller(MAP);
+  const unit = await node.host.systemd.status("k0scontroller.service");
+  node.host.put(`/proc/${unit.ok && unit.value.mainPid}/comm`, "k0s\n");
+  const countQueries = () => node.host.calls.filter((call) => call.includes("systemd.status")).length;
+  const before = countQueries();
+  await runWatch(node, [[5 * MINUTE, () => undefined]]);
+  expect(countQueries() - before).toBe(1);
+});
+
 test("clears the problem of a stack that has been handed over", async () => {
   const node = controller(POOL);
   node.stacks.unknownKinds.add(WIDGET);

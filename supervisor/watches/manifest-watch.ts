@@ -18,6 +18,7 @@ import {
   withStackRejection,
   type RejectedStackState,
 } from "../../k0s/manifests/retry.ts";
+import { pathExists } from "../../lib/wait/device.ts";
 import { findClusterObjects } from "../../k0s/objects/query.ts";
 import { findLiveObject, parseUnknownKubernetesKinds } from "../../k0s/objects/batch.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
@@ -39,7 +40,7 @@ export interface ManifestWatchDependencies extends WatcherDependencies<"operatio
 }
 
 interface Memory {
-  /** The journal has been read up to this time. */
+  /** The time of the last rejection that was read from the journal. */
   readonly afterMs: number;
   /** The PID of k0s at the last poll. */
   readonly pid?: number;
@@ -50,6 +51,8 @@ interface Memory {
 const POLL_MS = 30_000;
 /** A restarted k0s needs this long to become leader. */
 const LEASE_MS = 60_000;
+/** A line may become readable a moment after the time that the journal records for it. */
+const JOURNAL_DELAY_MS = 5_000;
 
 export interface ManifestWatcher extends Watcher {
   readonly healthProblems: () => readonly HealthProblem[];
@@ -57,6 +60,8 @@ export interface ManifestWatcher extends Watcher {
 
 export function createManifestStackReconciler(watch: ManifestWatchDependencies): ManifestWatcher {
   const { host, state, stateDir, stacks, emit } = watch;
+  /** When the journal was last searched. It is not saved, because it changes at every poll. */
+  let searched = { wallMs: 0, monotonicMs: 0 };
   const memory = createWatcherStateStore<Memory>(watch, { afterMs: 0, standings: {} });
   const leaving = new Map<string, number>();
   const repairCoreDns = createCoreDnsRepair(watch);
@@ -66,10 +71,9 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
     await removeRolledBackStacks(host, stateDir, { seen: leaving, isBusy });
     if (watch.isController()) await repairCoreDns();
     const names = stacks();
-    const unit = names.length === 0 ? undefined : await host.systemd.status("k0scontroller.service");
-    if (unit?.ok !== true || unit.value.activeState !== "active") return;
-    const nowMs = host.clock.nowMs();
-    const { mainPid } = unit.value;
+    const mainPid = names.length === 0 ? undefined : await findRunningK0sPid();
+    if (mainPid === undefined) return;
+    const [nowMs, monotonicMs] = [host.clock.nowMs(), host.clock.monotonicMs()];
     if (memory.value.pid !== mainPid) {
       memory.value = {
         ...memory.value,
@@ -77,8 +81,10 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
         pid: mainPid,
       };
     }
-    // Taking the minimum handles a clock that was set back.
-    const refusals = await readManifestRejections(host, Math.min(memory.value.afterMs, nowMs));
+    // Taking the minimums handles a clock that was set back.
+    const searchedMs = Math.min(searched.wallMs, nowMs - (monotonicMs - searched.monotonicMs)) - JOURNAL_DELAY_MS;
+    const sinceMs = Math.min(Math.max(memory.value.afterMs, searchedMs), nowMs);
+    const refusals = await readManifestRejections(host, sinceMs);
     if (refusals === undefined) return;
     const standings: Record<string, RejectedStackState> = {};
     for (const name of names) {
@@ -89,6 +95,16 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
     }
     const afterMs = Math.max(memory.value.afterMs, ...[...refusals.values()].map(({ atMs }) => atMs));
     memory.value = { ...memory.value, afterMs, standings };
+    searched = { wallMs: nowMs, monotonicMs };
+  }
+
+  /** While nothing is rejected, systemctl is started only if the known process has ended. */
+  async function findRunningK0sPid(): Promise<number | undefined> {
+    const { pid, standings } = memory.value;
+    if (pid !== undefined && Object.keys(standings).length === 0 && (await pathExists(host, `/proc/${pid}`)))
+      return pid;
+    const unit = await host.systemd.status("k0scontroller.service");
+    return unit.ok && unit.value.activeState === "active" ? unit.value.mainPid : undefined;
   }
 
   /** Reports or retries a refused stack. Returns its new state, or undefined if it is no longer refused. */
