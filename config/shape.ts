@@ -252,9 +252,7 @@ function findProblemBeyondQuotes(
   const found = issue?.code === "custom" ? (issue.params?.["problem"] as ValidationProblem | undefined) : undefined;
   if (found === undefined) return undefined;
   const isSeconds = found.message === invalidValueMessages.duration().message && schema.safeParse(`${source}s`).success;
-  const hint = isSeconds
-    ? valueTypeHints.addUnit(`${source}s`)
-    : valueTypeHints.beyondQuotes(found.hint ?? "correct the value");
+  const hint = isSeconds ? valueTypeHints.addUnit(`${source}s`) : valueTypeHints.beyondQuotes(found.hint);
   return { ...found, hint };
 }
 

@@ -36,7 +36,7 @@ export const valueTypeHints = {
   oldBoolean: (value: boolean): string => `only YAML 1.1 reads this as a boolean: write ${value}`,
   oldNumber: "only YAML 1.1 reads this as a number: use plain decimal digits",
   quoteText: (source: string): string => `quote the value: ${quoteUserText(source)}`,
-  beyondQuotes: (fix: string): string => `${fix}; quotes alone are not enough`,
+  beyondQuotes: (fix = "correct the value"): string => `${fix}; quotes alone are not enough`,
   addUnit: (example: string): string => `add a unit, as in ${example}`,
   below: (key: string, owner: string): string =>
     `${key} is a field of ${owner}: above; indent the line if it belongs there`,

@@ -7,14 +7,8 @@ import {
   parseCidr,
   parseIp,
 } from "../../config/ip.ts";
-import { type AppError, appError } from "../../lib/core/app-error.ts";
 
 const MAX_DNS_SERVERS = 3;
-
-export const interfaceInDocumentError = (name: string): AppError =>
-  appError("conflict", `the node's document configures ${name}`, {
-    hint: "change links in the document, or use another interface",
-  });
 
 export function findAddressProblem(text: string): string | undefined {
   if (parseIp(text) !== undefined)

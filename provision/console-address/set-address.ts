@@ -13,7 +13,7 @@ import { deleteLink, networkLinkChangeHooks, readUnmetLinkConditions } from "../
 import { linkMatchesId, parseDesiredLinkState } from "../network/parse.ts";
 import { readNetwork } from "../network/read.ts";
 import { listConsoleLinkFiles, listNetworkdFiles } from "../seed/set-network.ts";
-import { interfaceInDocumentError } from "./lint.ts";
+import { interfaceInDocumentError } from "./errors.ts";
 import { renderConsoleLinkFiles } from "./render.ts";
 
 /** The value lists the reasons why the saved setting does not work yet. */

@@ -7,8 +7,8 @@ import {
   findDnsProblem,
   findGatewayProblem,
   findVlanProblem,
-  interfaceInDocumentError,
 } from "../../provision/console-address/lint.ts";
+import { interfaceInDocumentError } from "../../provision/console-address/errors.ts";
 import {
   type Dialogue,
   type Lines,
