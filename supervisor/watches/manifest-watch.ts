@@ -81,7 +81,7 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
         pid: mainPid,
       };
     }
-    // Taking the minimums handles a clock that was set back.
+    // The clock may have been set back since the last search, so the range also covers the monotonic time since then.
     const searchedMs = Math.min(searched.wallMs, nowMs - (monotonicMs - searched.monotonicMs)) - JOURNAL_DELAY_MS;
     const sinceMs = Math.min(Math.max(memory.value.afterMs, searchedMs), nowMs);
     const refusals = await readManifestRejections(host, sinceMs);
