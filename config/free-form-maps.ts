@@ -3,7 +3,7 @@ import type * as z from "zod";
 import { toUniquePathKey, type DocumentFieldPath } from "./path.ts";
 import { getFieldMeta } from "./schema/meta.ts";
 import { documentSchema } from "./schema/root.ts";
-import { getChildSchema, objectFromEntriesSafely, getSchemaShape } from "./schema/walk.ts";
+import { getChildSchema, getSchemaShape } from "./schema/walk.ts";
 import type { YamlValueLocation } from "./yaml.ts";
 import { parseYaml11Scalar } from "./yaml11.ts";
 
@@ -24,7 +24,7 @@ function reinterpretScalars(value: unknown, path: DocumentFieldPath, context: Pa
   if (Array.isArray(value))
     return value.map((item: unknown, index) => reinterpretScalars(item, [...path, index], context));
   if (isMap(value)) {
-    return objectFromEntriesSafely(
+    return Object.fromEntries(
       Object.entries(value).map(([key, item]) => [key, reinterpretScalars(item, [...path, key], context)]),
     );
   }
@@ -46,7 +46,7 @@ export function reparseFreeFormAsYaml11(root: PlainMap, context: ParseContext): 
     if (shape.kind === "list" && Array.isArray(value))
       return value.map((item, at) => follow(shape.item, item, [...path, at]));
     if (shape.kind !== "map" || !isMap(value)) return value;
-    return objectFromEntriesSafely(
+    return Object.fromEntries(
       Object.entries(value).map(([key, item]) => [key, follow(getChildSchema(shape, key), item, [...path, key])]),
     );
   };

@@ -4,7 +4,7 @@ import { maskManifestSecrets } from "./manifest-secrets.ts";
 import { getValueAtPath } from "./path.ts";
 import { getFieldMeta } from "./schema/meta.ts";
 import { documentSchema } from "./schema/root.ts";
-import { findFieldSchema, objectFromEntriesSafely } from "./schema/walk.ts";
+import { findFieldSchema } from "./schema/walk.ts";
 
 export interface RedactOptions {
   /**
@@ -43,7 +43,7 @@ export function redactRawDocument(value: unknown, options: RedactOptions = {}): 
     }
     if (typeof item !== "object" || item === null) return item;
     const prefix = (base: string): string => (base === "" ? "" : `${base}.`);
-    return objectFromEntriesSafely(
+    return Object.fromEntries(
       Object.entries(item).map(([key, inner]) => [key, copy(inner, prefix(pattern) + key, prefix(path) + key)]),
     );
   }

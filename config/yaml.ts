@@ -19,7 +19,6 @@ import { yamlErrorMessages } from "./messages/decode.ts";
 import { valueTypeNames } from "./messages/kinds.ts";
 import { isMisspelling, findClosestWord } from "./names.ts";
 import { formatDocumentPath, toUniquePathKey, type DocumentFieldPath } from "./path.ts";
-import { objectFromEntriesSafely } from "./schema/walk.ts";
 import { describeUnknownTag, describeYamlError } from "./yaml-error.ts";
 
 export const MAX_ALIASED_VALUES = 10_000;
@@ -349,7 +348,7 @@ function readMap(
     const inner = mergedAt === undefined ? context : { ...context, mergedAt };
     entries.set(key, readValue(inner, pair.value, here, offset, at, depth + 1));
   }
-  return objectFromEntriesSafely([...entries]);
+  return Object.fromEntries(entries);
 }
 
 /** Detects an unrendered `{{ name }}` placeholder, which YAML parses as a map whose only key is a map. */

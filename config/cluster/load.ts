@@ -12,7 +12,6 @@ import { type DocumentFieldPath, formatDocumentPath, getValueAtPath } from "../p
 import { findKeysWithoutValue } from "../schema/empty-keys.ts";
 import { type DeepReadonlyDefined, documentSchema } from "../schema/root.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
-import { objectFromEntriesSafely } from "../schema/walk.ts";
 import { validateAgainstSchema } from "../shape.ts";
 import { findSplitKernelArgs } from "../split-kernel-args.ts";
 import { explainEncryptedFile } from "../unfilled-secret.ts";
@@ -91,7 +90,7 @@ function readOutline(decoded: DecodedYaml): {
   if (isOtherFile) return { problems: [{ ...clusterFileMessages.notAClusterFile(), path: [] }] };
   if (decoded.root === undefined) return { problems: decoded.problems };
   // Keys that start with `x-` hold anchors and notes.
-  const root = objectFromEntriesSafely(Object.entries(decoded.root).filter(([key]) => !key.startsWith("x-")));
+  const root = Object.fromEntries(Object.entries(decoded.root).filter(([key]) => !key.startsWith("x-")));
   const { machines } = root;
   if (Array.isArray(machines))
     root["machines"] = machines.map((machine: unknown, index) => withMacAsWritten(decoded, machine, index));

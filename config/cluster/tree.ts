@@ -6,7 +6,6 @@ import { type Alias, isAlias, isMap, isScalar, isSeq, LineCounter, type Node } f
 import { measureIndentation, parseYamlStream, resolveAliases } from "../compose.ts";
 import { listMapEntries } from "../merge-keys.ts";
 import type { DocumentFieldPath } from "../path.ts";
-import { objectFromEntriesSafely } from "../schema/walk.ts";
 
 interface TreeBase {
   /** The path of the value in the file that it was read from. A generated value may have none. */
@@ -93,7 +92,7 @@ export function toTree(value: unknown, origin?: DocumentFieldPath): Tree {
 export function toPlainValue(tree: Tree | undefined): unknown {
   if (tree === undefined || tree.kind === "scalar") return tree?.value;
   if (tree.kind === "list") return tree.items.map(toPlainValue);
-  return objectFromEntriesSafely([...tree.entries].map(([key, item]) => [key, toPlainValue(item)]));
+  return Object.fromEntries([...tree.entries].map(([key, item]) => [key, toPlainValue(item)]));
 }
 
 export interface TreeSize {

@@ -108,16 +108,7 @@ export function dropNulls(schema: z.core.$ZodType, value: unknown): unknown {
     if (next === undefined) kept.push([key, item]);
     else if (item !== null) kept.push([key, dropNulls(next, item)]);
   }
-  return objectFromEntriesSafely(kept);
-}
-
-/** Works like `Object.fromEntries`, and keeps `__proto__` as an ordinary key. */
-export function objectFromEntriesSafely(entries: readonly (readonly [string, unknown])[]): Record<string, unknown> {
-  const result: Record<string, unknown> = {};
-  for (const [key, value] of entries) {
-    Object.defineProperty(result, key, { value, enumerable: true, writable: true, configurable: true });
-  }
-  return result;
+  return Object.fromEntries(kept);
 }
 
 export interface SchemaField {

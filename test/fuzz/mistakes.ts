@@ -3,7 +3,6 @@
  * misplaced secrets.
  */
 import { stringify } from "yaml";
-import { objectFromEntriesSafely } from "../../config/schema/walk.ts";
 import type { PlainMap } from "./generator.ts";
 import { generateValidDocument, type GeneratedDocument } from "./grammar.ts";
 import { pickRandom, type DrawRandomInt } from "./secrets.ts";
@@ -125,7 +124,7 @@ function write(draw: DrawRandomInt, tree: PlainMap): string {
  */
 export function generateDocumentWithMistakes(draw: DrawRandomInt): FuzzDocument {
   const { tree, secrets } = generateValidDocument(draw);
-  const generated = { tree: objectFromEntriesSafely(Object.entries(tree)), secrets };
+  const generated = { tree: Object.fromEntries(Object.entries(tree)), secrets };
   const mistakeCount = pickRandom(draw, [0, 0, 1, 2, 4]);
   for (let mistake = 0; mistake < mistakeCount; mistake++) addMistake(draw, generated);
   const isEmbedded = draw(3) === 0;
