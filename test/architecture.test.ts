@@ -204,6 +204,16 @@ function findNodeIncompatibilities(sources: Sources, entry: string): string[] {
   return violations;
 }
 
+/** Returns the chain of imports through which the entry point loads `target` before it runs, if there is one. */
+function findEagerImportChain(sources: Sources, entry: string, target: string): readonly string[] | undefined {
+  const chains = new Map([[entry, [entry]]]);
+  for (const [file, chain] of chains) {
+    for (const { to, isType, isOnDemand } of edgesOf(file, sources.get(file) ?? ""))
+      if (!isType && !isOnDemand && !chains.has(to)) chains.set(to, [...chain, to]);
+  }
+  return chains.get(target);
+}
+
 function findBadFileNames(sources: Sources): string[] {
   const words = /(^|-)(utils?|helpers?|managers?|drivers?|common|misc)(-|$)/;
   return [...sources.keys()].flatMap((file) => {
@@ -361,6 +371,14 @@ describe("architecture", () => {
       [...sources].filter(([file, text]) => !isTest(file) && pattern.test(text)).map(([file]) => file);
     expect(findImporters(/"systeminformation\b/)).toEqual(["lib/host/system-information.ts"]);
     expect(findImporters(/\/system-information\.ts"/)).toEqual(["supervisor/hardware/hardware.main.ts"]);
+  });
+
+  test("`cctl status` does not build the document's schema, which takes longer than the command", () => {
+    const schema = "config/schema/root.ts";
+    const chains = ["cctl/command-table.ts", "cctl/run-command.ts", "cctl/cctl.main.ts"].map((entry) =>
+      findEagerImportChain(sources, entry, schema),
+    );
+    expect(chains).toEqual([expect.arrayContaining([schema]), undefined, undefined]);
   });
 
   test("only one SQLite engine opens the database", () => {

@@ -7,20 +7,15 @@ import {
 } from "../../api/encryption.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
-import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { generateRecoveryKey } from "../../luks/system/recovery-key.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import type { PinnedNode } from "../store/pins.ts";
-import {
-  type StoredRecoveryKey,
-  listRecoveryKeys,
-  retireRecoveryKeys,
-  saveRecoveryKey,
-} from "../store/recovery-keys.ts";
+import { type StoredRecoveryKey, retireRecoveryKeys, saveRecoveryKey } from "../store/recovery-keys.ts";
 import type { NodeClient } from "../client/client.ts";
+import { readStoredRecoveryKeys, warnAboutError } from "./stored-recovery-keys.ts";
 
 export const requestsEncryption = (documentText: string): boolean =>
   parseDocument(documentText, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document?.install?.encrypt !== undefined;
@@ -106,16 +101,3 @@ export async function putRecoveryKey(
   const response = await client.putJson("/v1/encryption/recovery-key", body, { "If-Match": recoveryKeyEtag(assumed) });
   return response.ok ? ok(response.value.json) : response;
 }
-
-/** Returns the node's keys that may be valid, newest first, and warns about files that cannot be used. */
-export async function readStoredRecoveryKeys(
-  context: CctlContext,
-  node: PinnedNode,
-): Promise<readonly StoredRecoveryKey[]> {
-  const { keys, problems } = await listRecoveryKeys(context, node);
-  for (const problem of problems) warnAboutError(context, problem);
-  return keys;
-}
-
-export const warnAboutError = ({ io }: CctlContext, error: AppError): void =>
-  io.err(`cctl: warning: ${escapeControlChars(formatError(error), "line-feeds")}\n`);

@@ -13,22 +13,28 @@ export const isTest = (file: string): boolean => file.startsWith("test/") || fil
 export const withoutComments = (text: string): string =>
   text.replace(/\/\*[\s\S]*?\*\//g, "").replace(/(^|[^:"'`\w])\/\/.*$/gm, "$1");
 
-function importsOf(text: string): { readonly specifier: string; readonly isType: boolean }[] {
-  const found: { specifier: string; isType: boolean }[] = [];
+interface Import {
+  readonly isType: boolean;
+  /** True for `import()`, which loads its module only when it runs. */
+  readonly isOnDemand: boolean;
+}
+
+function importsOf(text: string): (Import & { readonly specifier: string })[] {
+  const found: (Import & { specifier: string })[] = [];
   const code = withoutComments(text);
   for (const match of code.matchAll(/^(?:import|export)\s+(type\s)?[^;"]*?from\s+"([^"]+)"/gm)) {
-    found.push({ specifier: match[2] ?? "", isType: match[1] !== undefined });
+    found.push({ specifier: match[2] ?? "", isType: match[1] !== undefined, isOnDemand: false });
   }
   for (const match of code.matchAll(/(?:^import\s+|\bimport\(\s*)"([^"]+)"/gm)) {
-    found.push({ specifier: match[1] ?? "", isType: false });
+    found.push({ specifier: match[1] ?? "", isType: false, isOnDemand: match[0].includes("(") });
   }
   return found;
 }
 
-export function edgesOf(file: string, text: string): { readonly to: string; readonly isType: boolean }[] {
+export function edgesOf(file: string, text: string): (Import & { readonly to: string })[] {
   return importsOf(text)
     .filter(({ specifier }) => specifier.startsWith("."))
-    .map(({ specifier, isType }) => ({ to: join(file, "..", specifier), isType }));
+    .map(({ specifier, ...rest }) => ({ to: join(file, "..", specifier), ...rest }));
 }
 
 /** Maps each file or directory to those that it imports. */

@@ -3,7 +3,7 @@ import { appError } from "../../../lib/core/app-error.ts";
 import { digestRecoveryKey } from "../../../luks/system/recovery-key.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import type { NodeStatusResult } from "../../nodes/query-nodes.ts";
-import { readStoredRecoveryKeys, warnAboutError } from "../../actions/recovery-key.ts";
+import { readStoredRecoveryKeys, warnAboutError } from "../../actions/stored-recovery-keys.ts";
 import { nodeNameOrAddress } from "../../store/pins.ts";
 import { recoveryKeyDirectory } from "../../store/recovery-keys.ts";
 

@@ -10,7 +10,7 @@ import type { Secret } from "../../../lib/core/secret.ts";
 import { parseRecoveryKey } from "../../../luks/system/recovery-key.ts";
 import { readBackupKey } from "../../cli/backup-key.ts";
 import type { CctlContext } from "../../cli/context.ts";
-import { warnAboutError } from "../../actions/recovery-key.ts";
+import { warnAboutError } from "../../actions/stored-recovery-keys.ts";
 import { type StoredRecoveryKey, recoveryKeyDirectory } from "../../store/recovery-keys.ts";
 import { readUserText } from "../../store/user-text.ts";
 

@@ -12,10 +12,10 @@ import {
   isKeyConflict,
   isLiveSystem,
   putRecoveryKey,
-  readStoredRecoveryKeys,
   retireKeysOrWarn,
   sendFirstRecoveryKey,
 } from "../../actions/recovery-key.ts";
+import { readStoredRecoveryKeys } from "../../actions/stored-recovery-keys.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import { type StoredRecoveryKey, saveRecoveryKey } from "../../store/recovery-keys.ts";
 import { keyFileFlag, readKeyFileFlag, tryRecoveryKeys } from "./key-sources.ts";

@@ -15,7 +15,7 @@ import { askYesNo } from "../../shell/confirmation-prompt.ts";
 import { createProgressLine } from "../../shell/follow.ts";
 import { pinAndNameNode } from "../../nodes/naming.ts";
 import { printIfText } from "../../shell/print-response.ts";
-import { readStoredRecoveryKeys, warnAboutError } from "../../actions/recovery-key.ts";
+import { readStoredRecoveryKeys, warnAboutError } from "../../actions/stored-recovery-keys.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import {
   type PinnedNode,
