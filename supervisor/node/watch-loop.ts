@@ -10,6 +10,9 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { waitForAbort } from "./aborted.ts";
 
+/** A line may become readable a moment after the time that the journal records for it. */
+export const JOURNAL_DELAY_MS = 5_000;
+
 /** The dependencies of a watch. `Reads` names the state repositories it needs in addition to the event log. */
 export interface WatcherDependencies<Reads extends keyof NodeStateStore = never> {
   readonly host: Host;

@@ -11,6 +11,7 @@ import type { ChartRejection } from "../../k0s/charts/rejection.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type AddonReport, buildAddonReports } from "../../k0s/charts/report.ts";
 import {
+  JOURNAL_DELAY_MS,
   createWatcherStateStore,
   recordWatcherEvents,
   type Watcher,
@@ -34,8 +35,6 @@ export interface AddonWatcher extends Watcher {
 const POLL_MS = 60_000;
 /** The poll interval while any add-on is not released. */
 const FAST_POLL_MS = 20_000;
-/** A line may become readable a moment after the time that the journal records for it. */
-const JOURNAL_DELAY_MS = 5_000;
 /** An add-on is overdue when it has been pending for this much longer than its Helm timeout. */
 const OVERDUE_MARGIN_MS = 5 * 60_000;
 

@@ -23,6 +23,7 @@ import { findClusterObjects } from "../../k0s/objects/query.ts";
 import { findLiveObject, parseUnknownKubernetesKinds } from "../../k0s/objects/batch.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
+  JOURNAL_DELAY_MS,
   createWatcherStateStore,
   recordWatcherEvents,
   type Watcher,
@@ -51,8 +52,6 @@ interface Memory {
 const POLL_MS = 30_000;
 /** A restarted k0s needs this long to become leader. */
 const LEASE_MS = 60_000;
-/** A line may become readable a moment after the time that the journal records for it. */
-const JOURNAL_DELAY_MS = 5_000;
 
 export interface ManifestWatcher extends Watcher {
   readonly healthProblems: () => readonly HealthProblem[];
