@@ -45,7 +45,7 @@ async function runJoinCheck(
   const waitFor = createRemoteWait(host.clock, { onWait: (message) => void messages.push(message) });
   const result = await checkClusterAcceptsNode(
     host,
-    { token: new Secret("join.token", text), joining, hasK0sConsent },
+    { token: new Secret("join.token", text), joining, hasK0sConsent, onHandedOver: () => undefined },
     waitFor,
   );
   const said = result.ok ? (result.value ?? "free") : formatError(result.error);
@@ -65,13 +65,14 @@ describe("checking the cluster with the join token", () => {
     ]);
   });
 
-  test("a controller reads the k0s version, the Node and the etcd members, and writes nothing", async () => {
+  test("a controller reads the k0s version, the Node, the handover and the etcd members, and writes nothing", async () => {
     const { said, asked } = await runJoinCheck("controller", (cluster) => (cluster.members = []));
     expect(said).toBe("free");
     expect(asked).toEqual([
       "GET https://192.0.2.10:9443/v1beta1/ca",
       `GET https://192.0.2.10:6443${WORKER_PROFILES_API_PATH}`,
       "GET https://192.0.2.10:6443/api/v1/nodes/n2",
+      "GET https://192.0.2.10:6443/api/v1/namespaces/kube-system/configmaps/corium-handover",
       "GET https://192.0.2.10:6443/apis/etcd.k0sproject.io/v1beta1/etcdmembers",
     ]);
   });
@@ -108,7 +109,13 @@ describe("checking the cluster with the join token", () => {
       const { said } = await runJoinCheck(role, (cluster) => (cluster.status = 403), thisNode, role === "controller");
       expect(said).toContain("could not check whether a node named 'n2' already exists in the cluster");
       expect(said).toContain("status 403");
+      expect(said.includes("run `cctl handover` again")).toBe(role === "controller");
     }
+  });
+
+  test("warns a controller if the record of a CNI handover cannot be read", async () => {
+    const { said } = await runJoinCheck("controller", (cluster) => (cluster.handedOver = ""));
+    expect(said).toMatch(/corium-handover.*run `cctl handover` again/);
   });
 
   test("refuses a worker whose minor version the controllers have no configuration for", async () => {

@@ -35,6 +35,7 @@ const SIGNING_POLLING = { intervalMs: 200, timeoutMs: 30_000 };
 const API_SERVER_PORT = 6443;
 const TEMPORARY_LIFETIME_SECONDS = 3600;
 const NOT_SIGNED = "the cluster did not sign the kubelet certificate request";
+const UNREAD_HANDOVER_HINT = "after a handover, run `cctl handover` again with all controllers";
 
 /** A temporary failure: the cluster is unreachable or cannot respond yet. */
 interface RetryLater {
@@ -61,6 +62,7 @@ interface ClusterResponse {
 type ClusterClient = (path: string, options?: Partial<HttpRequest>) => Promise<ClusterResponse | CheckOutcome>;
 
 const conclusive = (verdict: Result<void, AppError>): CheckOutcome => ({ kind: "told", verdict });
+const hasPassed = (outcome: CheckOutcome): boolean => outcome.kind === "told" && outcome.verdict.ok;
 const isOutcome = (value: ClusterResponse | CheckOutcome): value is CheckOutcome => "kind" in value;
 
 interface JoinRequest {
@@ -103,7 +105,12 @@ export async function checkClusterAcceptsNode(
   if (!outcome.ok) return outcome;
   const { value } = outcome;
   if (value.kind === "told") return value.verdict.ok ? ok(undefined) : value.verdict;
-  return ok(`could not check whether a node named '${joining.node}' already exists in the cluster: ${value.why}`);
+  const question = `whether a node named '${joining.node}' already exists in the cluster`;
+  return ok(
+    token.role === "worker"
+      ? `could not check ${question}: ${value.why}`
+      : `could not check ${question}, or whether the CNI was handed over: ${value.why}; ${UNREAD_HANDOVER_HINT}`,
+  );
 }
 
 const isTokenRefused = (outcome: CheckOutcome): boolean =>
@@ -282,13 +289,25 @@ function refuseIfInconclusive(outcome: CheckOutcome, hasConsent: boolean): Check
 
 async function checkControllerName(send: AdminClient, { joining, onHandedOver }: JoinRequest): Promise<CheckOutcome> {
   const node = await checkNodeName(send, joining);
-  if (node.kind !== "told" || !node.verdict.ok) return node;
-  if (onHandedOver !== undefined) {
-    const record = await send(CNI_HANDOVER_CONFIGMAP_API_PATH);
-    if (isOutcome(record)) return record;
-    const stack = record.status === 200 ? parseHandoverStackName(record.text) : undefined;
-    if (stack !== undefined) onHandedOver(stack);
-  }
+  if (!hasPassed(node)) return node;
+  const handover = onHandedOver === undefined ? conclusive(ok(undefined)) : await readHandover(send, onHandedOver);
+  // An unreadable record is only a warning, so it must not hide a conflict with an etcd member.
+  if (!hasPassed(handover) && handover.kind !== "unknown") return handover;
+  const member = await checkEtcdMember(send, joining);
+  return hasPassed(member) ? handover : member;
+}
+
+async function readHandover(send: AdminClient, onHandedOver: (stack: string) => void): Promise<CheckOutcome> {
+  const record = await send(CNI_HANDOVER_CONFIGMAP_API_PATH);
+  if (isOutcome(record)) return record;
+  if (record.status === 404) return conclusive(ok(undefined));
+  const stack = record.status === 200 ? parseHandoverStackName(record.text) : undefined;
+  if (stack === undefined) return unexpectedStatus(record, CNI_HANDOVER_CONFIGMAP_API_PATH);
+  onHandedOver(stack);
+  return conclusive(ok(undefined));
+}
+
+async function checkEtcdMember(send: AdminClient, joining: JoiningNodeIdentity): Promise<CheckOutcome> {
   const membersPath = "/apis/etcd.k0sproject.io/v1beta1/etcdmembers";
   const listed = await send(membersPath);
   if (isOutcome(listed)) return listed;
