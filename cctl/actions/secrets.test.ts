@@ -170,6 +170,14 @@ describe("apply", () => {
     expect(node && bodies(node, "/v1/config")).toEqual([{ secrets: { vrrp: "harbour1", b: "harbour1" } }]);
   });
 
+  test("says that a node in service needs an apply to replace a secret that it uses", async () => {
+    const host = await enrollNode(() => ({ body: { ...sampleApplyPlan, status: "reconciled", secrets: ["proxy"] } }));
+    const result = await runCctl(host, ["apply", "node1", "--secret", "proxy=/site/secrets/vrrp", "--yes"]);
+    expect(result.out).toEndWith(
+      "secrets stored: proxy; to replace a secret that is in use, apply the document again\n",
+    );
+  });
+
   test("reports that an older node does not support secrets before asking for confirmation", async () => {
     const host = await enrollNode(({ body }) =>
       body.includes('"secrets"') ? unknownField : { body: sampleApplyPlan },

@@ -281,8 +281,11 @@ async function applySecrets(context: CctlContext, args: ParsedArguments): Promis
     async execute() {
       const sent = await client.value.post("/v1/config", { secrets: secrets.value });
       if (!sent.ok) return err(explainIfSecretsUnsupported(sent.error, label));
-      const next = sent.value.json.status === "applied" ? "; the node now continues with them" : "";
-      return ok({ text: `secrets stored: ${names}${next}\n`, response: sent.value });
+      const next =
+        sent.value.json.status === "applied"
+          ? "the node now continues with them"
+          : "to replace a secret that is in use, apply the document again";
+      return ok({ text: `secrets stored: ${names}; ${next}\n`, response: sent.value });
     },
   });
 }
