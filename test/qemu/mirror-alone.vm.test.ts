@@ -7,6 +7,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { waitForClaimableMirror } from "./harness/claimable-mirror.ts";
 import { createRawImage } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { createMirroredSystemOverlays } from "./harness/installed.ts";
@@ -33,8 +34,7 @@ describe("the first boot of a mirrored system", () => {
         const pair = await createMirroredSystemOverlays(image, join(directory, name));
         const disks = pair.filter(({ serial }) => serial !== gone);
         await withVm({ name, firmware, memoryMiB: 1024, disks, shell: false }, async (vm) => {
-          await vm.console.expect(/claim code: /, BOOT_MS);
-          await vm.console.expect(/array: system raid1 degraded 1\/2/, BOOT_MS);
+          await waitForClaimableMirror(vm, "degraded 1/2", BOOT_MS);
         });
       },
       3 * BOOT_MS,

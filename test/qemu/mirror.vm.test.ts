@@ -7,6 +7,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { waitForClaimableMirror } from "./harness/claimable-mirror.ts";
 import { getTestImage } from "./harness/image.ts";
 import { createMirroredSystemOverlays } from "./harness/installed.ts";
 import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
@@ -30,15 +31,13 @@ const readBootJson = async (vm: Vm): Promise<BootJson> =>
 const readBootEnvGeneration = async (vm: Vm): Promise<number> =>
   (JSON.parse(await vm.shell.must("corium bootstate show", BOOT_MS)) as { readonly generation: number }).generation;
 
-/** Waits until the console shows the claim code and the mirror's state on the same screen. */
-async function waitUntilClaimable(vm: Vm, mirror: RegExp): Promise<void> {
-  await vm.console.expect(/claim code: /, BOOT_MS);
-  await vm.console.expect(mirror, BOOT_MS);
+async function waitUntilClaimable(vm: Vm, mirrorState: string): Promise<void> {
+  await waitForClaimableMirror(vm, mirrorState, BOOT_MS);
   await vm.shell.waitReady(BOOT_MS);
 }
 
-const DEGRADED = /array: system raid1 degraded 1\/2/;
-const HEALTHY = /array: system raid1 healthy 2\/2/;
+const DEGRADED = "degraded 1/2";
+const HEALTHY = "healthy 2/2";
 const MARK = "/var/lib/corium/mark";
 /** This command counts the arrays in /proc/mdstat by member state, such as `[UU]`. */
 const COUNT_MEMBER_STATES = "grep -o '\\[[U_]*\\]$' /proc/mdstat | sort | uniq -c | tr -s ' '";

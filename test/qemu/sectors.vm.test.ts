@@ -7,6 +7,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { waitForClaimableMirror } from "./harness/claimable-mirror.ts";
 import { createRawImage } from "./harness/disk.ts";
 import { prepareDirectLiveBoot, getTestImage } from "./harness/image.ts";
 import { withVm } from "../../sandbox/qemu/vm.ts";
@@ -70,8 +71,7 @@ describe("disks with sectors of 4096 bytes", () => {
       async () => {
         const machine = { name: "sectors", firmware: "ovmf", memoryMiB: 1024, disks } as const;
         await withVm(machine, async (vm) => {
-          await vm.console.expect(/claim code: /, BOOT_MS);
-          await vm.console.expect(new RegExp(`array: system raid1 ${state}`), BOOT_MS);
+          await waitForClaimableMirror(vm, state, BOOT_MS);
           await vm.shell.waitReady(BOOT_MS);
           expect(await vm.shell.must("lsblk -dno LOG-SEC $(findmnt -no SOURCE /var/lib/corium)")).toContain("4096");
           expect(await vm.shell.must("systemctl --failed --no-legend --plain")).toBe("");
