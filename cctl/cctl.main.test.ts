@@ -135,6 +135,8 @@ describe("usage", () => {
     ["valdiate a.yaml", "did you mean validate?"],
     ["pki int", "did you mean pki init?"],
     ["image list n1", "did you mean images list?"],
+    ["clutser apply -f a.yaml", "did you mean cluster apply?"],
+    ["volme restore n1 shop/db", "did you mean volume restore?"],
     ["backup ls n1", "did you mean backup list?"],
     ["unlock n1 data", "did you mean luks unlock?"],
     ["get events n1", "did you mean events?"],

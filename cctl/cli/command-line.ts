@@ -190,6 +190,10 @@ function unknownCommandError(
 function suggestCommands([first = "", ...rest]: readonly string[], all: readonly CommandUsage[]): readonly string[] {
   const names = all.map(nameOf);
   const firsts = all.map(({ words }) => words[0] ?? "");
+  const near = findClosestWord(first, [...firsts, "help"]);
+  // A mistyped group is checked first, because its subcommand may also be a command, as in `volume restore`.
+  const inGroup = near === undefined ? undefined : names.find((name) => name === `${near} ${rest[0]}`);
+  if (inGroup !== undefined) return [inGroup];
   // The command may come after another word, as in `get events n1` or `n1 status`.
   const later = findCommand(rest, all);
   if (later !== undefined) return [nameOf(later)];
@@ -197,9 +201,7 @@ function suggestCommands([first = "", ...rest]: readonly string[], all: readonly
   if (foreign !== undefined) return [foreign];
   const subcommandMatches = all.filter(({ words }) => words[1] === first).map(nameOf);
   if (subcommandMatches.length > 0) return subcommandMatches;
-  const near = findClosestWord(first, [...firsts, "help"]);
-  if (near === undefined) return [];
-  return [names.find((name) => name === `${near} ${rest[0]}`) ?? near];
+  return near === undefined ? [] : [near];
 }
 
 function checkUsage(
