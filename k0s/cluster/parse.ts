@@ -8,6 +8,12 @@ const CONTROLLER_LEASE_PREFIX = "k0s-ctrl-";
 const LEADER_LEASE = "k0s-endpoint-reconciler";
 
 /**
+ * How long a running controller can go without renewing its Lease. It renews it every 5 s. But after a power loss or
+ * with an expired certificate, the new k0s process waits 60 s for the old one's Lease, and retries within 11 s.
+ */
+export const HEARTBEAT_WATCH_MS = 75_000;
+
+/**
  * Returns the leader's hostname from `kubectl get leases -n kube-node-lease -o json`. Both kinds of Lease are held by
  * the ID of a k0s process, so the leader is the controller whose own Lease has the same holder as the leader Lease.
  */

@@ -3,6 +3,7 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s, k0sError } from "../../test/support/fake-k0s.ts";
 import type { FakeControlPlane } from "../../test/support/fake-k0s/model.ts";
 import { planLostNodeRemoval, removeLostNode } from "./remove.ts";
+import { checkOtherControllersAlive } from "./spare.ts";
 
 const FIVE = ["c1", "c2", "c3", "c4", "c5"];
 
@@ -29,6 +30,20 @@ test("removes two dead controllers of five, one after the other", async () => {
 test("refuses a running controller while two others are dead", async () => {
   const { host } = createCluster(["c4", "c5"]);
   expect(await planLostNodeRemoval(host, "c3", true)).toMatchObject({ error: { code: "alive" } });
+});
+
+test("counts a controller as running that has just started and waits for the Lease of its earlier run", async () => {
+  const startC3 = () => {
+    const { host, controlPlane } = createCluster(["c3"], FIVE.slice(0, 3));
+    const takeoverMs = host.clock.monotonicMs() + 71_000;
+    const exec: typeof host.exec = (request) => {
+      if (host.clock.monotonicMs() >= takeoverMs) Object.assign(controlPlane, { silent: [] });
+      return host.exec(request);
+    };
+    return { ...host, exec };
+  };
+  expect(await planLostNodeRemoval(startC3(), "c3", true)).toMatchObject({ error: { code: "alive" } });
+  expect(await checkOtherControllersAlive(startC3(), "c1")).toMatchObject({ ok: true });
 });
 
 test.each([

@@ -7,11 +7,8 @@ import { readClusterNodes } from "../nodes/drain.ts";
 import { describeK0sFailure } from "../service/control.ts";
 import { readNodeLeasesJson, readEtcdMembers } from "./query.ts";
 import { type EtcdMember, describeMachineRemoval, etcdQuorumSize, hostOfPeerUrl } from "./members.ts";
-import { parseControllerHeartbeats } from "./parse.ts";
+import { HEARTBEAT_WATCH_MS, parseControllerHeartbeats } from "./parse.ts";
 import { removeEtcdMember } from "./leave.ts";
-
-/** How long to watch for heartbeats. A controller renews its Lease every five seconds. */
-const HEARTBEAT_WATCH_MS = 45_000;
 
 /** The records that the cluster still has of a lost machine: its etcd member and its Node object. */
 export interface LostNodeRecords {
@@ -26,7 +23,7 @@ export interface LostNodeRecords {
 
 /**
  * Finds the cluster's records of a lost machine without changing anything, and refuses if the machine is still alive.
- * For an etcd member this takes 45 seconds.
+ * For an etcd member this takes 75 seconds.
  */
 export async function planLostNodeRemoval(
   host: Host,

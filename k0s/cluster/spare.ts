@@ -11,14 +11,13 @@ import { hasNoSpaceAlarm } from "../datastore/parse.ts";
 import { isEtcdMemberResponding } from "./etcd-peers.ts";
 import { readNodeLeasesJson, readEtcdMembers } from "./query.ts";
 import { type EtcdMember, describeMachineRemoval } from "./members.ts";
-import { parseControllerHeartbeats } from "./parse.ts";
+import { HEARTBEAT_WATCH_MS, parseControllerHeartbeats } from "./parse.ts";
 
-const WATCH_MS = 45_000;
 const POLL_INTERVAL_MS = 2_000;
 
 /**
  * Checks that every etcd member other than `hostname` is alive. Runs on any controller. It takes a few seconds, or
- * fails after 45 with `members-silent`. A cluster of one or two passes although its API will be down while the
+ * fails after 75 with `members-silent`. A cluster of one or two passes although its API will be down while the
  * controller is away.
  */
 export async function checkOtherControllersAlive(host: Host, hostname: string): Promise<Result<void, AppError>> {
@@ -26,7 +25,7 @@ export async function checkOtherControllersAlive(host: Host, hostname: string): 
   if (!members.ok) return members;
   if (members.value.length === 1) return ok(undefined);
   const leaving = hostname.toLowerCase();
-  const untilMs = host.clock.monotonicMs() + WATCH_MS;
+  const untilMs = host.clock.monotonicMs() + HEARTBEAT_WATCH_MS;
   let first: ReadonlyMap<string, string> | undefined;
   for (;;) {
     const leases = await readNodeLeasesJson(host);
@@ -43,7 +42,7 @@ export async function checkOtherControllersAlive(host: Host, hostname: string): 
       const silent = members.value
         .map(({ name }) => name)
         .filter((name) => ![leaving, ...alive].includes(name.toLowerCase()));
-      const message = `cannot safely take ${hostname} down now: no heartbeat from ${silent.join(", ")} for ${WATCH_MS / 1000} s`;
+      const message = `cannot safely take ${hostname} down now: no heartbeat from ${silent.join(", ")} for ${HEARTBEAT_WATCH_MS / 1000} s`;
       const hint = `bring the unresponsive controllers back first; if one is permanently lost, ${describeMachineRemoval(silent.length === 1 ? silent.join("").toLowerCase() : "NAME")}; without a cluster file, use \`cctl cluster replace\``;
       return fail("members-silent", message, { hint });
     }

@@ -8,6 +8,7 @@ import type {
   ResetBody,
   SetTaintsBody,
 } from "../../api/wire.ts";
+import { HEARTBEAT_WATCH_MS } from "../../k0s/cluster/parse.ts";
 import {
   type Machine,
   diffTaints,
@@ -21,7 +22,6 @@ import {
 import { noteOutcome, noteRequest, startReset, startOperation } from "./operations.ts";
 import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
 
-const HEARTBEAT_WATCH_MS = 45_000;
 const HEARTBEAT_POLL_MS = 2_000;
 const ETCD_DOWN = refuse("etcd", "etcd is not responding", 503);
 

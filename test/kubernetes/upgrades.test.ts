@@ -117,7 +117,7 @@ describe("taking a controller out of service", () => {
       const host = hostWithThreeMembers(() => Promise.all([renew("c1"), renew("c2")]));
       expect(await checkOtherControllersAlive(host, "c3")).toEqual(ok(undefined));
       expect(await checkOtherControllersAlive(host, "C1")).toMatchObject({
-        error: { code: "members-silent", message: "cannot safely take C1 down now: no heartbeat from c3 for 45 s" },
+        error: { code: "members-silent", message: "cannot safely take C1 down now: no heartbeat from c3 for 75 s" },
       });
     },
   );

@@ -71,7 +71,7 @@ export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
     path: "/v1/upgrade/spare",
     role: "operator",
     summary:
-      "Check that all controllers except the named one are up; changes nothing and takes up to 45 s (controllers only)",
+      "Check that all controllers except the named one are up; changes nothing and takes up to 75 s (controllers only)",
     schema: z.strictObject({
       controller: z.string().min(1).max(253).meta({ description: "the hostname of the controller to take down" }),
     }),
