@@ -120,7 +120,9 @@ test(
     await applyLinks(MAIN_LINK);
     await operator.must(["confirm", "shop"], LIMIT_MS);
     expect(await readInterfaces()).toMatchObject([{ gateways: ["192.0.2.9"], dnsServers: [] }]);
-    expect(await setAddress("192.0.2.11")).toContain("refused: the node's document configures enp");
+    const [dialogue] = await type("e", /[^]*type dhcp to remove/);
+    expect(dialogue).toContain("the node's document configures enp");
+    await type("192.0.2.11/24", /the node's document configures enp[^]*type dhcp to remove/);
   },
   LIMIT_MS,
 );
