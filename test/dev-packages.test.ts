@@ -78,6 +78,10 @@ test("finds the iPXE ROM where Debian 12 or Debian 13 puts it", () => {
   }
 });
 
+test("waits for another package manager instead of failing", () => {
+  expect(runDev(["image"]).output).toMatch(/^apt-get install .*-o DPkg::Lock::Timeout=[1-9]/m);
+});
+
 test("reports a package that does not provide what is expected", () => {
   expect(runDev(["image"]).output).toContain("lack a program or file that ./dev expects: mmdebstrap");
 });
