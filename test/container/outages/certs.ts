@@ -120,8 +120,10 @@ export async function expectBackAfterTwoYearsOff(site: LifeSite): Promise<void> 
   await Promise.all(machines.map(({ name }) => site.node(name).cut()));
   const sinceMs = Date.now();
   await Promise.all(machines.map(({ name }) => site.node(name).start()));
+  // The controllers take turns in any order, and each tries once a minute, so the last one waits for several minutes.
   for (const name of listControllers(site)) {
-    const renewal = await eventually(`${name} to renew`, async () => (await listRenewals(site, name, sinceMs))[0]);
+    const readRenewal = async () => (await listRenewals(site, name, sinceMs).catch(() => []))[0];
+    const renewal = await until(`${name} to renew`, readRenewal, { limitMs: 900_000, everyMs: 2000 });
     expect(renewal).toMatchObject({ phase: "succeeded" });
   }
   for (const { name } of machines.filter(({ role }) => role === "worker"))
