@@ -70,6 +70,13 @@ test("installs the emulators only for another architecture", () => {
   expect(runDev(["up", "--arch", "arm64"]).packages).toEqual([...image, ...emulators]);
 });
 
+test("a release installs the emulator only if it includes another architecture", () => {
+  expect(runDev(["release"]).packages).toContain("qemu-user-static");
+  expect(runDev(["release", "--rehearsal", "--arch", "arm64"]).packages).toContain("qemu-user-static");
+  const { packages } = runDev(["release", "--rehearsal", "--arch", "amd64"]);
+  expect([packages.includes("qemu-utils"), packages.includes("qemu-user-static")]).toEqual([true, false]);
+});
+
 test("finds the iPXE ROM where Debian 12 or Debian 13 puts it", () => {
   expect(runDev(["test"], { needs: ["VM tools"] }).packages).toContain("ipxe-qemu");
   for (const file of ["/usr/lib/ipxe/qemu/efi-virtio.rom", "/usr/share/qemu/efi-virtio.rom"]) {
