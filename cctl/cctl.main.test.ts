@@ -81,6 +81,8 @@ describe("usage", () => {
     [["status", "not an address"], 2, "cctl: 'not an address' is not a valid address"],
     [["enroll", "a", "--fingerprint", "SHA256:x"], 1, "cctl: no operator CA found in /home/ann/.corium"],
     [["status", "10.0.0.5"], 1, "cctl: 10.0.0.5:7443 is not in the local node list"],
+    [["backup", "keys"], 1, "cctl: keys:7443 is not in the local node list\n  hint: did you mean backup key?"],
+    [["backup", "shop"], 1, "cctl: shop:7443 is not in the local node list\n  hint: cctl enroll shop;"],
     [["\u001b[2J"], 2, "cctl: unknown command '\\x1b[2J'"],
   ] as const)("%j exits %i", async (argv, status, message) => {
     const result = await cctl(fakeHost(), argv);

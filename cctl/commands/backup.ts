@@ -4,9 +4,10 @@
  */
 import { deriveAgeRecipients } from "../../lib/archive/age.ts";
 import { isAgeRecipient } from "../../config/age-key.ts";
+import { isMisspelling } from "../../config/names.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { ok, type Result } from "../../lib/core/result.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
 import { printOutcome } from "../shell/change.ts";
 import { printResponse } from "../shell/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
@@ -120,8 +121,15 @@ async function createAndFetch(
   const available = file === undefined ? ok(undefined) : await refuseExistingFile(context, file);
   if (!available.ok) return available;
   const client = await createNodeClient(context, node);
-  if (!client.ok) return client;
+  if (!client.ok) return err(withSubcommandHint(client.error, node));
   return printBackup(context, await takeVerifiedBackup(context, client.value, { file, others }));
+}
+
+/** A mistyped subcommand, as in `cctl backup keys`, is parsed as the node of plain `backup`. */
+function withSubcommandHint(error: AppError, node: string): AppError {
+  const meant = backupCommands.find(({ words }) => isMisspelling(node, words.slice(1)));
+  if (error.code !== "not-enrolled" || meant === undefined) return error;
+  return { ...error, hint: `did you mean ${meant.words.join(" ")}? To list the known nodes, run \`cctl nodes\`` };
 }
 
 function printWarnings(context: CctlContext, warnings: readonly string[]): void {
