@@ -23,8 +23,6 @@ import { withSiteNames } from "../../../k0s/access/render.ts";
 import { addClusterSettingsToToken, replaceJoinTokenServer } from "../../../k0s/access/token.ts";
 import { overlayNodeAddress, getVirtualIp } from "../../../k0s/addresses.ts";
 import type { JoinTokenAnswer, KubeconfigAnswer } from "../../../api/wire.ts";
-import { formatRehearsalName } from "../../../lib/archive/cluster-id.ts";
-import { readRehearsalRecord } from "../../../state/restored.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
 import { type RunningControllerConfig, requireController } from "../controller.ts";
 import { type ErrorResponse, jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
@@ -114,8 +112,7 @@ export async function readEmergencyKubeconfig(
   const { server } = rewritten.value;
   const pem = await readApiServerCertificate(host);
   const sanCheck = pem === undefined ? undefined : checkCertificateCoversHost(pem, urlHostWithoutBrackets(server));
-  const { name } = node.value.document.cluster;
-  const clusterName = readRehearsalRecord(services.state.meta) === undefined ? name : formatRehearsalName(name);
+  const clusterName = node.value.document.cluster.name;
   const answer = {
     kubeconfig: withSiteNames(rewritten.value.kubeconfig.reveal(), clusterName),
     server: formatApiServerUrl(server),

@@ -139,6 +139,12 @@ test("its status says that it is a rehearsal, and does not give the original's c
   expect(json).not.toHaveProperty("clusterID");
 });
 
+test("its kubeconfig is named after the rehearsal's cluster", async () => {
+  const { api } = await createRehearsal();
+  const { json } = await api.call("GET", "/v1/kubeconfig");
+  expect(json["kubeconfig"]).toMatch(/^current-context: shop-rehearsal-[0-9a-f]{8}$/m);
+});
+
 test("refuses a node in service, a real restore in progress, and a machine with an address of the original", async () => {
   const [inService, restoring, blank] = [await createMachine(SINGLE), await createMachine(), await createMachine()];
   await uploadAndRestoreBackup(restoring.api, await createDecryptedBackup({}, { document: SINGLE }));
