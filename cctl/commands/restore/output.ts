@@ -82,7 +82,7 @@ export function formatRejoinInstructions(node: string, plan: RestoreAnswer, isFi
 }
 
 export const CLUSTER_APPLY_NEXT_STEP =
-  "Next: a cluster file manages this cluster; update the addresses in it, then run cctl cluster apply -f FILE\n";
+  "Next: a cluster file manages this cluster; update any address that has changed, then run cctl cluster apply -f FILE\n";
 
 /** `volumes` are those of the other controllers, and are undefined if the survivor has no list of them. */
 export function formatRecoveryPlan(
