@@ -79,7 +79,7 @@ function stateOf(
       "an earlier upgrade of this add-on has not finished; if it was interrupted, its helm record is cleared automatically";
     return { state: "failing", problem };
   }
-  if (error !== "") return { state: "failing", problem: error.slice(0, MAX_ERROR_LENGTH) };
+  if (error !== "") return { state: "failing", problem: describeChartError(chart) };
   if (released === undefined) return { state: "pending" };
   if (wanted !== undefined && released.namespace !== wanted.namespace) {
     const problem = `the add-on is installed in namespace ${released.namespace}, and helm cannot move it to ${wanted.namespace}: uninstall it first (kubectl delete chart -n kube-system k0s-addon-chart-${wanted.name}), then restart k0s`;
@@ -87,4 +87,11 @@ function stateOf(
   }
   const isSpecCurrent = configured === undefined || hasConfiguredSpec(chart, configured);
   return { state: isSpecCurrent && !isReleaseBehind(chart) ? "released" : "pending" };
+}
+
+/** k0s reads an add-on's repository at each start, even if the release is current, and records a failure as its error. */
+function describeChartError({ error, released }: ChartState): string {
+  const [, cause] = error.split("failed to initialize repository: ");
+  if (cause === undefined || released === undefined) return error.slice(0, MAX_ERROR_LENGTH);
+  return `k0s failed to read its repository, and keeps trying; the installed release is unchanged; at a site that is often offline, use a chart file: ${cause.slice(0, MAX_ERROR_LENGTH)}`;
 }

@@ -53,24 +53,23 @@ async function expectChartsInstalled(site: LifeSite): Promise<void> {
       return url.endsWith(".tgz") ? new Response(Buffer.from(bytes)) : Response.json(index);
     },
   });
-  try {
-    const repository = {
-      name: "depot",
-      url: server.url,
-      user: "007",
-      passwordFrom: { file: "/etc/corium/secrets/charts" },
-    };
-    site.file.machines = [MACHINE];
-    site.file.blocks.all = { ...site.file.blocks.all, trust: { certificates: [ca.cert] } };
-    setAddon(site, { name: "stock", chart: "depot/stock", version: "1.0.0", repository });
-    await setChartFile(site, "till", renderConfigMap("till", "first"));
-    put(site, "password", PASSWORD);
-    await site.bootAndClaim([MACHINE]);
-    expect(await site.apply("--secret", "charts=password")).not.toContain("hunter2");
-    expect([await readConfigMap(site, "stock"), await readConfigMap(site, "till")]).toEqual(["private", "first"]);
-  } finally {
-    server.stop();
-  }
+  // k0s reads the repository at each start, so the later steps need it too.
+  const closeLab = site.lab.close.bind(site.lab);
+  site.lab.close = () => closeLab().finally(() => server.stop());
+  const repository = {
+    name: "depot",
+    url: server.url,
+    user: "007",
+    passwordFrom: { file: "/etc/corium/secrets/charts" },
+  };
+  site.file.machines = [MACHINE];
+  site.file.blocks.all = { ...site.file.blocks.all, trust: { certificates: [ca.cert] } };
+  setAddon(site, { name: "stock", chart: "depot/stock", version: "1.0.0", repository });
+  await setChartFile(site, "till", renderConfigMap("till", "first"));
+  put(site, "password", PASSWORD);
+  await site.bootAndClaim([MACHINE]);
+  expect(await site.apply("--secret", "charts=password")).not.toContain("hunter2");
+  expect([await readConfigMap(site, "stock"), await readConfigMap(site, "till")]).toEqual(["private", "first"]);
 }
 
 async function expectChangedFileUpgrades(site: LifeSite): Promise<void> {
