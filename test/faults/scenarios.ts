@@ -16,7 +16,7 @@ import type { StatusCollectors } from "../../supervisor/status/status.ts";
 import { getRecordedInventory } from "../machines/machines.ts";
 import { type StoryNode, startStoryNode } from "../stories/story-node.ts";
 import { type FakeCluster, fakeCluster } from "../support/fake-cluster.ts";
-import { fakeHost } from "../support/fake-host.ts";
+import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { fakeNetwork } from "../support/fake-network.ts";
 import {
   createFakeJoinToken,
@@ -69,6 +69,7 @@ async function bootJoiningWorker(change: (cluster: FakeCluster) => void, user = 
 
 interface OperatorSession {
   readonly node: StoryNode;
+  readonly operator: FakeHost;
   /** Runs a cctl command line, after writing `document` to node.yaml. */
   readonly cctl: (line: string, document?: string) => Promise<string>;
 }
@@ -86,7 +87,7 @@ async function withUnclaimedNode(
   };
   await cctl("pki init");
   try {
-    return await act({ node, cctl });
+    return await act({ node, operator, cctl });
   } finally {
     await node.close();
   }
@@ -185,12 +186,14 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
       cctl(claim({ ...node, fingerprint: `SHA256:${"A".repeat(43)}` }, node.code())),
     ),
   "The node rejects your certificate": () =>
-    withNodeInService(async ({ node, cctl }) => {
+    withNodeInService(async ({ node, operator, cctl }) => {
       await cctl("pki init --dir /other");
       await cctl(`trust ${node.address} --fingerprint ${node.fingerprint} --dir /other`);
       const stranger = await cctl(`status ${node.address} --dir /other`);
       node.machine.setNow(Date.now() + 100 * DAY_MS);
-      return `${stranger}${await cctl("status node1")}`;
+      const byNodeClock = await cctl("status node1");
+      operator.setNow(Date.now() + 100 * DAY_MS);
+      return `${stranger}${byNodeClock}${await cctl("status node1")}`;
     }),
   "The network configuration does not work": () =>
     runAll(
