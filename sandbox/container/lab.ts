@@ -29,6 +29,8 @@ export interface ContainerLab {
   enroll(node: ContainerNode, document?: string): Promise<void>;
   /** Cuts the node's power and deletes its data. Its logs are kept in out/container-logs. */
   destroy(node: ContainerNode): Promise<void>;
+  /** Registers a function that `close` calls, such as one that stops a server that the nodes use. */
+  onClose(stop: () => unknown): void;
   close(): Promise<void>;
 }
 
@@ -96,6 +98,14 @@ export async function createContainerTestLab(options: ContainerLabOptions = {}):
     nodes.add(node);
     return node;
   };
+  async function removeLab(): Promise<void> {
+    await Promise.all([...nodes].map(destroy));
+    network.close();
+    operator.dispose();
+    await runProgramOrThrow(["rm", "-rf", directory]);
+  }
+  const closers: (() => unknown)[] = [removeLab];
+
   return {
     k0s,
     network,
@@ -108,11 +118,7 @@ export async function createContainerTestLab(options: ContainerLabOptions = {}):
       return node;
     },
     enroll: (node, document) => operator.enroll(node, node.name, ENROLL_TIMEOUT_MS, document),
-    close: async () => {
-      await Promise.all([...nodes].map(destroy));
-      network.close();
-      operator.dispose();
-      await runProgramOrThrow(["rm", "-rf", directory]);
-    },
+    onClose: (stop) => void closers.push(stop),
+    close: async () => void (await Promise.all(closers.map((stop) => stop()))),
   };
 }

@@ -36,8 +36,7 @@ async function openSite(site: LifeSite, uploadBytesPerSecond?: number): Promise<
     { host: "127.0.0.1", port: bucket.httpPort },
     uploadBytesPerSecond,
   );
-  const closeLab = lab.close.bind(lab);
-  lab.close = async () => void (await Promise.all([closeLab(), link.close(), bucket.stop()]));
+  lab.onClose(() => Promise.all([link.close(), bucket.stop()]));
   const bundle = join(dirname(lab.k0s.images ?? ""), "postgres-image.tar");
   mkdirSync(join(lab.operator.directory, "images"));
   symlinkSync(bundle, join(lab.operator.directory, BUNDLE));

@@ -54,8 +54,7 @@ async function expectChartsInstalled(site: LifeSite): Promise<void> {
     },
   });
   // k0s reads the repository at each start, so the later steps need it too.
-  const closeLab = site.lab.close.bind(site.lab);
-  site.lab.close = () => closeLab().finally(() => server.stop());
+  site.lab.onClose(() => server.stop());
   const repository = {
     name: "depot",
     url: server.url,

@@ -43,8 +43,7 @@ export async function startShopDepot(lab: ContainerLab, ingressNode?: string): P
     port: 0,
     fetch: ({ url }) => new Response(bundles.get(new URL(url).pathname.slice(1))),
   });
-  const closeLab = lab.close.bind(lab);
-  lab.close = async () => void (await Promise.all([closeLab(), store.stop(), web.stop(true)]));
+  lab.onClose(() => Promise.all([store.stop(), web.stop(true)]));
 
   const origin = `http://${CONTAINER_LAB_GATEWAY_ADDRESS}`;
   const values = { ...TRAEFIK_VALUES, nodeSelector: { "kubernetes.io/hostname": ingressNode } };
