@@ -125,7 +125,7 @@ async function createAndFetch(
   return printBackup(context, await takeVerifiedBackup(context, client.value, { file, others }));
 }
 
-/** A mistyped subcommand, as in `cctl backup keys`, is parsed as the node of plain `backup`. */
+/** Suggests the subcommand for a typo such as `cctl backup keys`, which cctl parses as `cctl backup NODE`. */
 function withSubcommandHint(error: AppError, node: string): AppError {
   const meant = backupCommands.find(({ words }) => isMisspelling(node, words.slice(1)));
   if (error.code !== "not-enrolled" || meant === undefined) return error;

@@ -89,9 +89,9 @@ function stateOf(
   return { state: isSpecCurrent && !isReleaseBehind(chart) ? "released" : "pending" };
 }
 
-/** k0s reads an add-on's repository at each start, even if the release is current, and records a failure as its error. */
+/** k0s reads the chart repository at each start. If that fails, it reports an error even for an up-to-date add-on. */
 function describeChartError({ error, released }: ChartState): string {
   const [, cause] = error.split("failed to initialize repository: ");
   if (cause === undefined || released === undefined) return error.slice(0, MAX_ERROR_LENGTH);
-  return `k0s failed to read its repository, and keeps trying; the installed release is unchanged; at a site that is often offline, use a chart file: ${cause.slice(0, MAX_ERROR_LENGTH)}`;
+  return `k0s failed to read the chart repository, and keeps trying; the installed release is unchanged; at a site that is often offline, use a chart file: ${cause.slice(0, MAX_ERROR_LENGTH)}`;
 }

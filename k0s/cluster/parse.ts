@@ -8,8 +8,9 @@ const CONTROLLER_LEASE_PREFIX = "k0s-ctrl-";
 const LEADER_LEASE = "k0s-endpoint-reconciler";
 
 /**
- * How long a running controller can go without renewing its Lease. It renews it every 5 s. But after a power loss or
- * with an expired certificate, the new k0s process waits 60 s for the old one's Lease, and retries within 11 s.
+ * How long to watch a controller's Lease before it counts as down. k0s normally renews the Lease every 5 s. After a power
+ * loss or a certificate's expiry, the old process has not released it, and the new process needs up to 71 s to acquire
+ * it: 60 s until it expires, and 11 s until the next attempt.
  */
 export const HEARTBEAT_WATCH_MS = 75_000;
 

@@ -32,7 +32,7 @@ test("refuses a running controller while two others are dead", async () => {
   expect(await planLostNodeRemoval(host, "c3", true)).toMatchObject({ error: { code: "alive" } });
 });
 
-test("counts a controller as running that has just started and waits for the Lease of its earlier run", async () => {
+test("treats a restarted controller as alive while it waits for its old Lease to expire", async () => {
   const startC3 = () => {
     const { host, controlPlane } = createCluster(["c3"], FIVE.slice(0, 3));
     const takeoverMs = host.clock.monotonicMs() + 71_000;

@@ -1,7 +1,6 @@
 /**
  * Lists the code of every expected failure, so that a misspelled code does not compile. A node sends the code as the
  * `reason` of a refusal, and cctl turns that into the code of its own error. Never rename a released code.
- * The file is long because it is one list.
  * The codes share one namespace, so they stay in one file despite its length.
  */
 import type { ClientErrorCode } from "./client-error-code.ts";

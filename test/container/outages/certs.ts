@@ -120,7 +120,7 @@ export async function expectBackAfterTwoYearsOff(site: LifeSite): Promise<void> 
   await Promise.all(machines.map(({ name }) => site.node(name).cut()));
   const sinceMs = Date.now();
   await Promise.all(machines.map(({ name }) => site.node(name).start()));
-  // The controllers take turns in any order, and each tries once a minute, so the last one waits for several minutes.
+  // Only one controller renews at a time, and the others retry once a minute, so the last can take several minutes.
   for (const name of listControllers(site)) {
     const readRenewal = async () => (await listRenewals(site, name, sinceMs).catch(() => []))[0];
     const renewal = await until(`${name} to renew`, readRenewal, { limitMs: 900_000, everyMs: 2000 });
