@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, symlinkSync,
 import { tmpdir } from "node:os";
 import { createRealHost } from "../../lib/host/real.ts";
 import { deleteDataArgv } from "./argv.ts";
+import { hasFindSucceeded } from "./parse.ts";
 
 let root = "";
 beforeEach(() => {
@@ -18,7 +19,7 @@ afterEach(() => rmSync(root, { recursive: true }));
 
 async function runDelete(path: string, isDirectory: boolean): Promise<void> {
   const argv = deleteDataArgv(`${root}/${path}`, isDirectory);
-  expect(await createRealHost({}).exec({ argv })).toMatchObject({ exitCode: 0, stderr: "" });
+  expect(await createRealHost({}).exec({ argv })).toSatisfy(hasFindSucceeded);
 }
 const list = (path: string): readonly string[] => readdirSync(`${root}/${path}`).toSorted();
 

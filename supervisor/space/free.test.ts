@@ -5,6 +5,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import { SAMPLE_BACKUP_FACTS } from "../../test/support/sample-backup.ts";
 import { createSpaceTestNode } from "../../test/support/space-fixture.ts";
 import { EXAMPLE_AGE_RECIPIENT } from "../../config/age-key.ts";
+import { removeLogsAndImages } from "./free.ts";
 import { createSpaceService } from "./service.ts";
 
 const DOCUMENT = `role: single
@@ -104,6 +105,32 @@ test("empties a claim and keeps its directory", async () => {
   const { space, callsOf } = createNode();
   await space.deleteData(CLAIM, false);
   expect(callsOf("find")).toEqual([expect.stringContaining(`-path ${CLAIM}/* -prune -execdir rm`)]);
+});
+
+const VANISHED = "find: '/srv/apps/volumes/pvc-3_shop_job': No such file or directory\n";
+
+test.each([
+  ["succeeds if only other directories vanished meanwhile", VANISHED.repeat(2), true],
+  ["fails if a file also stayed", `${VANISHED}rm: cannot remove './rows': Read-only file system\n`, false],
+  ["fails if rm is missing", "find: 'rm': No such file or directory\n", false],
+])("emptying a claim %s", async (_, stderr, isDone) => {
+  const { space, fake } = createNode();
+  fake.programs.set("find", () => ({ exitCode: 1, stderr }));
+  expect((await space.deleteData(CLAIM, false)).ok).toBe(isDone);
+});
+
+test("reports the old logs that it removed while a pod's log directory vanished", async () => {
+  const { host, fake } = createNode();
+  fake.put("/var/log/pods/shop_web_u1/web/0.log.1", "");
+  fake.programs.set("find", () => ({
+    exitCode: 1,
+    stdout: "4\t/var/log/pods/shop_web_u1/web/0.log.1\0",
+    stderr: "find: '/var/log/pods/shop_job_u2': No such file or directory\n",
+  }));
+  expect(await removeLogsAndImages(host, undefined, false)).toEqual({
+    removed: [{ name: "rotated pod logs", sizeBytes: 4096 }],
+    problems: [],
+  });
 });
 
 test.each([

@@ -10,7 +10,7 @@ import { checkDataDirectoriesSurvive, checkHoldsNoClaims } from "./delete-guard.
 import type { SpaceSnapshot } from "./filesystems.ts";
 import { readDataLayout } from "./layout.ts";
 import { RESERVE_PATH, classifyPath, isBelow, isInEmptyDir } from "./model.ts";
-import { parseAmountsByPath } from "./parse.ts";
+import { hasFindSucceeded, parseAmountsByPath } from "./parse.ts";
 import { WALK_TIMEOUT_MS, checkDataPath, describeToolFailure, measurePaths } from "./usage.ts";
 
 export type Removal = Omit<FreedSpaceAnswer, "filesystems">;
@@ -25,7 +25,7 @@ async function removeOldLogs(host: Host, isDryRun: boolean): Promise<readonly Re
     if (directory.ok && directory.value === null) continue;
     const result = await host.exec({ argv: oldLogsArgv(logs, isDryRun), timeoutMs: WALK_TIMEOUT_MS });
     const sizesKiB = [...parseAmountsByPath(result.stdout).values()];
-    if (result.exitCode !== 0)
+    if (!hasFindSucceeded(result))
       removals.push(failedWith(`failed to remove ${logs.name}: ${describeToolFailure(result)}`));
     else if (sizesKiB.length > 0) removals.push(removedOne(logs.name, 1024 * sizesKiB.reduce((a, b) => a + b)));
   }
@@ -126,7 +126,7 @@ export async function deleteData(
   const name = `${isDirectory ? "everything in " : ""}${path}${owner}`;
   if (!isDryRun) {
     const result = await host.exec({ argv: deleteDataArgv(path, isDirectory), timeoutMs: WALK_TIMEOUT_MS });
-    if (result.exitCode !== 0) {
+    if (!hasFindSucceeded(result)) {
       return fail("tool-failed", `failed to delete ${name}: ${describeToolFailure(result)}`, {
         hint: "some files may be gone; stop the pod that writes there, and run the command again",
       });

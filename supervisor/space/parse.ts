@@ -1,5 +1,6 @@
 /** Parses the mount table and the output of du and find. */
 import { decodeMountPoint } from "../../lib/core/mount-point.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
 
 export interface SpaceMount {
   readonly point: string;
@@ -29,3 +30,7 @@ export const parseAmountsByPath = (text: string): ReadonlyMap<string, number> =>
       .slice(0, -1)
       .map((record) => [record.slice(record.indexOf("\t") + 1), Number.parseInt(record, 10)]),
   );
+
+/** Despite -ignore_readdir_race, find exits with status 1 if a directory vanishes during the walk, even one that it prunes. */
+export const hasFindSucceeded = ({ exitCode, stderr }: ExecResult): boolean =>
+  exitCode === 0 || (exitCode === 1 && /^(find: '\/.*': No such file or directory\n)+$/.test(stderr));
