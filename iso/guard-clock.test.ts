@@ -12,11 +12,13 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 const SCRIPT = join(import.meta.dir, "rootfs/usr/lib/corium/guard-clock");
 const SAVED = "/var/lib/systemd/timesync/clock";
 const SYNCHRONIZED = "/run/systemd/timesync/synchronized";
+const EPOCH = "/usr/lib/clock-epoch";
 const DAY = 86_400;
 const LAST = Date.UTC(2026, 0, 1) / 1000;
+const BUILT = LAST - 90 * DAY;
 const FUTURE = LAST + 3650 * DAY;
 
-function createMachine() {
+function createMachine(savedSeconds = LAST) {
   const root = mkdtempSync(join(directory, "root-"));
   const put = (path: string, text: string | number = ""): void => {
     mkdirSync(dirname(root + path), { recursive: true });
@@ -51,7 +53,9 @@ function createMachine() {
   };
   put("/var/lib/corium/bootstrapped");
   put(SAVED);
-  save(LAST);
+  save(savedSeconds);
+  put(EPOCH);
+  utimesSync(root + EPOCH, BUILT, BUILT);
   return { read, run, boot };
 }
 
@@ -63,6 +67,12 @@ test.each([
   ["no hardware clock", undefined, "restored 0"],
 ])("classifies the clock after %s", (_, rtc, verdict) => {
   expect(createMachine().boot(rtc).verdict).toBe(verdict);
+});
+
+test("a first boot that ended before timesyncd saved the clock does not make the next one suspect", () => {
+  const systemdBuilt = BUILT - 200 * DAY;
+  expect(createMachine(systemdBuilt).boot(LAST).verdict).toBe("");
+  expect(createMachine(systemdBuilt).boot(DAY).verdict).toBe(`restored ${DAY}`);
 });
 
 test("a time in the future stays suspect across boots, until the hardware clock is right again", () => {
