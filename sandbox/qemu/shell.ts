@@ -90,7 +90,9 @@ export function attachGuestShell(serial: SerialSession, name: string): GuestShel
             await exchange("stty raw -echo 2>/dev/null; PS1=; rc=0", 2000);
             return;
           } catch (error) {
-            if (performance.now() > deadline || String(error).includes("the machine is gone"))
+            if (String(error).includes("the machine is gone"))
+              throw new Error(`${name}: the machine is gone, before it had a root shell on ttyS1`, { cause: error });
+            if (performance.now() > deadline)
               throw new Error(`${name}: no root shell on ttyS1 within ${timeoutMs / 1000} s`, { cause: error });
           }
         }
