@@ -1,6 +1,6 @@
 /** Manages the `./dev up` VM. Unlike a test VM, it keeps running after the process that started it exits. */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
-import { connect } from "node:net";
+import { connect, createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { chownToSudoUser } from "../../iso/build/sudo-user.ts";
@@ -160,6 +160,19 @@ export function destroyDevVm(): boolean {
   return true;
 }
 
+/**
+ * Takes the lock on the VM's console, or returns undefined if another terminal holds it. QEMU serves one client at a
+ * time. A second one would see nothing, and its keys would reach the node once the first has left.
+ */
+export function tryLockConsole({ directory }: Pick<DevVm, "directory">): Promise<Server | undefined> {
+  return new Promise((resolve) => {
+    const lock = createServer();
+    lock.once("error", () => resolve(undefined));
+    // The kernel frees an abstract socket when its process dies, so no stale lock remains.
+    lock.listen(`\0${directory}/console`, () => resolve(lock));
+  });
+}
+
 /** Connects the terminal to the VM's serial console until ctrl-] is pressed. */
 export async function attachConsole({ directory }: DevVm): Promise<void> {
   const socket = connect(join(directory, "tty0"));
@@ -172,7 +185,7 @@ export async function attachConsole({ directory }: DevVm): Promise<void> {
   socket.on("data", (chunk) => process.stdout.write(chunk));
   const isTerminal = process.stdin.isTTY === true;
   if (isTerminal) process.stdin.setRawMode(true);
-  process.stderr.write("connected to the serial console; press ctrl-] to exit\r\n");
+  process.stderr.write("connected to the serial console; press Enter to show the status, or ctrl-] to exit\r\n");
   process.stdin.on("data", (chunk: Buffer) => {
     const leave = chunk.indexOf(0x1d);
     if (leave === -1) socket.write(chunk);

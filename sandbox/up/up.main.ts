@@ -49,6 +49,7 @@ import {
   startDevVm,
   destroyDevVm,
   findKeptDevVm,
+  tryLockConsole,
   writeDevVmRecord,
 } from "./machine.ts";
 import {
@@ -365,7 +366,13 @@ async function main(argv: readonly string[]): Promise<number> {
       process.stderr.write("no virtual machine is running; `sudo ./dev up` starts one\n");
       return 1;
     }
+    const lock = await tryLockConsole(machine);
+    if (lock === undefined) {
+      process.stderr.write("the console is already open in another terminal; press ctrl-] there first\n");
+      return 1;
+    }
     await attachConsole(machine);
+    lock.close();
     return 0;
   }
   handleInterrupts();
