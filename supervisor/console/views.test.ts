@@ -16,3 +16,9 @@ test("the log view falls back to the last hour if searching the whole boot times
   );
   expect(lines?.slice(1)).toEqual(["10:00:00 kernel: hot"]);
 });
+
+test("the disk view gives each size in a readable unit", async () => {
+  const disks = [{ path: "/dev/sda", identity: { serial: "S1" }, sizeBytes: 2 ** 35, usable: true, reason: "blank" }];
+  const lines = await loadConsoleDetailView("d", async () => ({ text: JSON.stringify({ disks }) }));
+  expect(lines).toEqual(["disks:", "/dev/sda S1, 32 GiB", "  usable: blank"]);
+});

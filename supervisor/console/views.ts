@@ -2,6 +2,7 @@
 import { formatNetworkLines } from "../../api/messages/network.ts";
 import type { NetworkAnswer } from "../../api/network.ts";
 import { parseK0sLogLine } from "../../k0s/log-line.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import type { ConfigStatusAnswer, DiskAnswer, LogLine, NodeAnswer } from "../../api/wire.ts";
 import type { LocalApiGetter } from "./gather.ts";
 import { formatVipHolder, toPrintableAscii } from "./frame.ts";
@@ -38,7 +39,7 @@ const views: Readonly<Record<string, DetailView>> = {
       ...disks.flatMap((disk) => {
         const { model, serial } = disk.identity;
         const name = [disk.path, model, serial].filter((part) => part !== undefined).join(" ");
-        return [`${name}, ${disk.sizeBytes} bytes`, `  ${disk.usable ? "usable" : "not usable"}: ${disk.reason}`];
+        return [`${name}, ${formatSize(disk.sizeBytes)}`, `  ${disk.usable ? "usable" : "not usable"}: ${disk.reason}`];
       }),
     ];
   },
