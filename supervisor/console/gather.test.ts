@@ -150,8 +150,13 @@ test("requests the status once a minute while a first boot runs its steps, and e
 });
 
 test("does not run ip again until the stamp changes", async () => {
-  const responses = [addresses, '[{"ifname":"eth0"}]'];
+  const responses = [addresses, '[{"ifname":"eth0","flags":["UP"]}]'];
   const read = createNodeNetworkReader(fakeHost({ programs: { ip: () => responses.shift() ?? "" } }));
   expect(await read("a")).toBe(await read("a"));
   expect(await read("b")).toEqual({ addresses: [], awaitedNetwork: "waiting for a carrier on eth0" });
+});
+
+test("does not blame the cable of a link that has not been set up yet", async () => {
+  const read = createNodeNetworkReader(fakeHost({ programs: { ip: () => '[{"ifname":"eth0","flags":[]}]' } }));
+  expect((await read()).awaitedNetwork).toBe("waiting for eth0 to come up");
 });

@@ -175,7 +175,12 @@ function describeLinks(links: readonly NetworkLink[]): NetworkView {
   );
   const uplinks = links.filter((link) => (isPhysicalNic(link) || isVirtualUplink(link)) && !isBmcLink(link));
   if (uplinks.some((link) => link.hasCarrier && listGlobalAddresses(link).length > 0)) return { addresses };
-  const awaited = describeAwaitedOnLinks(uplinks.filter(isPhysicalNic), "or") || "a network interface";
+  const nics = uplinks.filter(isPhysicalNic);
+  // Linux reports no carrier until a link is set up, which happens late in the boot.
+  const isStarting = nics.length > 0 && nics.every(({ isUp }) => !isUp);
+  const awaited = isStarting
+    ? `${nics.map(({ name }) => name).join(" or ")} to come up`
+    : describeAwaitedOnLinks(nics, "or") || "a network interface";
   return { addresses, awaitedNetwork: `waiting for ${awaited}` };
 }
 

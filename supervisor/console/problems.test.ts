@@ -252,3 +252,10 @@ test("suggests a static address to a node that is not in service and has no leas
     "problem: no DHCP lease on eno1; check the router, or press e to set a static address",
   );
 });
+
+test("points to the driver's errors while a link does not come up", async () => {
+  const { node: _, ...view } = await (await createHealthyNode()).viewAfterMinutes();
+  expect(renderStatusLines({ ...view, awaitedNetwork: "waiting for eno1 to come up" })).toContain(
+    "problem: waiting for eno1 to come up; if this lasts, press l for driver errors",
+  );
+});

@@ -115,6 +115,7 @@ function describeProblem({ name, message }: HealthProblem, suggestsAddress: bool
 
 /** Rewords the text of `describeAwaitedOnLinks`. A port with a cable is taken for the one that is meant to work. */
 function describeOutage(message: string, suggestsAddress: boolean): string {
+  if (message.endsWith("to come up")) return `${message}; if this lasts, press l for driver errors`;
   const [, withCable] = /a DHCP lease on (.*?)(?: or a carrier|$)/.exec(message) ?? [];
   if (withCable !== undefined)
     return `no DHCP lease on ${withCable}; check the router${suggestsAddress ? ", or press e to set a static address" : ""}`;

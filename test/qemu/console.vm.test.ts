@@ -49,7 +49,7 @@ async function reKey(vm: Vm): Promise<void> {
   const key = createConsoleTypist(vm, BOOT_MS);
   await bootRescueMenu(vm, BOOT_MS);
   // The live system rightly reported this machine's late carrier and lease.
-  expect(screen.text()).not.toMatch(/problem: (?!no cable|no DHCP lease)/);
+  expect(screen.text()).not.toMatch(/problem: (?!waiting for \w+ to come up|no cable|no DHCP lease)/);
   const [, name = ""] = await key("k", /type: (\S+)\n/);
   await key(`not-${name}`, /nothing was changed[^]*type a letter, then press Enter:/);
   await key("k", /type: (\S+)\n/);
