@@ -422,7 +422,9 @@ test("a failed first boot is reported with the cause from the node's setup statu
     read: async () => state.documents.latest() && { state: "failed", kind: "bootstrap", error: ["mkfs failed"] },
   });
   site.write(["c1"]);
-  expect((await site.apply()).err).toMatch(/failed to set up c1[^]*the first boot failed[^]*mkfs failed/);
+  const { err } = await site.apply();
+  expect(err).toContain("c1  failed: the first boot failed\n");
+  expect(err).toMatch(/failed to set up c1[^]*the first boot failed[^]*mkfs failed/);
 });
 
 test("waits for a machine that responds once and then reboots", async () => {

@@ -223,8 +223,13 @@ async function bringIntoService(
   };
   const follow = () => followFirstBoot(context, located.client, watch);
   const result = await followWithVolumeRestore(session, () => located, follow);
-  if (result.ok || !signal.aborted) report(machine.name, result.ok ? "in service" : "failed");
-  if (!result.ok) return result;
+  if (!result.ok) {
+    // The summary has the details, but comes only when the other machines have finished.
+    const { message } = stripNodeNameFromError(located.client.label, result.error);
+    if (!signal.aborted) report(machine.name, `failed: ${message}`);
+    return result;
+  }
+  report(machine.name, "in service");
   if (machine.mac !== undefined) await forgetMediaKey(context, { kind: "netboot", mac: machine.mac });
   const recorded = await session.record.save([[machine.name, { wasInService: true }]]);
   return recorded.ok ? result : recorded;
