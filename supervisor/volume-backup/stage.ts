@@ -9,7 +9,6 @@ import { type PauseOutcome, withPodsPaused } from "../../k0s/pods/pause.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { hasFindSucceeded } from "../space/parse.ts";
 import { describeToolFailure, WALK_TIMEOUT_MS } from "../space/usage.ts";
 import { toStagePath } from "./model.ts";
 
@@ -73,8 +72,9 @@ async function walk(
   const argv = ["find", directory, "-xdev", "-ignore_readdir_race", ...expression];
   const limits = { timeoutMs: WALK_TIMEOUT_MS, maxOutputBytes: MAX_SIZES_BYTES };
   const result = await host.exec({ argv, ...limits, ...(signal && { signal }) });
-  // A file that the walk misses, because its directory was moved, is copied during the pause.
-  return hasFindSucceeded(result) ? ok(result) : stagingFailure(result);
+  // A directory that vanishes gives status 1, and may end the walk early. A file that is missed is copied during the pause.
+  const hasOnlyVanished = result.exitCode === 1 && /^(.*: No such file or directory\n)+$/.test(result.stderr);
+  return result.exitCode === 0 || hasOnlyVanished ? ok(result) : stagingFailure(result);
 }
 
 /** Adds up the sizes of the files that have changed since `sinceMs`. Returns Infinity if there are very many. */
