@@ -91,7 +91,7 @@ export function attachGuestShell(serial: SerialSession, name: string): GuestShel
             return;
           } catch (error) {
             if (String(error).includes("the machine is gone"))
-              throw new Error(`${name}: the machine is gone, before it had a root shell on ttyS1`, { cause: error });
+              throw new Error(`${name}: the machine is gone; no root shell had started on ttyS1`, { cause: error });
             if (performance.now() > deadline)
               throw new Error(`${name}: no root shell on ttyS1 within ${timeoutMs / 1000} s`, { cause: error });
           }

@@ -162,7 +162,7 @@ export function destroyDevVm(): boolean {
 
 /**
  * Takes the lock on the VM's console, or returns undefined if another terminal holds it. QEMU serves one client at a
- * time. A second one would see nothing, and its keys would reach the node once the first has left.
+ * time. A second client would see no output, and its keystrokes would reach the node after the first disconnects.
  */
 export function tryLockConsole({ directory }: Pick<DevVm, "directory">): Promise<Server | undefined> {
   return new Promise((resolve) => {

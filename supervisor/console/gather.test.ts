@@ -156,7 +156,7 @@ test("does not run ip again until the stamp changes", async () => {
   expect(await read("b")).toEqual({ addresses: [], awaitedNetwork: "waiting for a carrier on eth0" });
 });
 
-test("does not blame the cable of a link that has not been set up yet", async () => {
+test("reports a link that is administratively down as coming up, not as lacking a carrier", async () => {
   const read = createNodeNetworkReader(fakeHost({ programs: { ip: () => '[{"ifname":"eth0","flags":[]}]' } }));
   expect((await read()).awaitedNetwork).toBe("waiting for eth0 to come up");
 });

@@ -113,7 +113,7 @@ function describeProblem({ name, message }: HealthProblem, suggestsAddress: bool
   };
 }
 
-/** Rewords the text of `describeAwaitedOnLinks`. A port with a cable is taken for the one that is meant to work. */
+/** Adds the fix to a message about waiting for the network. A port with a cable is taken for the one that is meant to work. */
 function describeOutage(message: string, suggestsAddress: boolean): string {
   if (message.endsWith("to come up")) return `${message}; if this lasts, press l for driver errors`;
   const [, withCable] = /a DHCP lease on (.*?)(?: or a carrier|$)/.exec(message) ?? [];

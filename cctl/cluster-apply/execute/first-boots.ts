@@ -224,7 +224,7 @@ async function bringIntoService(
   const follow = () => followFirstBoot(context, located.client, watch);
   const result = await followWithVolumeRestore(session, () => located, follow);
   if (!result.ok) {
-    // The summary has the details, but comes only when the other machines have finished.
+    // The reason is reported now, because the final error is printed only after the other machines have finished.
     const { message } = stripNodeNameFromError(located.client.label, result.error);
     if (!signal.aborted) report(machine.name, `failed: ${message}`);
     return result;
