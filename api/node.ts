@@ -2,6 +2,7 @@
  * API types for a node's status. Internal report types are sent to clients unchanged, so fields may be added to them
  * but never changed or removed.
  */
+import type { HealthCheck } from "./checks/model.ts";
 import type { Role } from "../config/document.ts";
 import type { MountReport } from "../disks/mounts.ts";
 import type { AddonReport } from "../k0s/charts/report.ts";
@@ -81,7 +82,7 @@ export interface NodeAnswer {
     /** Sums up `checks`. Most checks start only once the node is in service, so read it together with `phase`. */
     readonly verdict: "healthy" | "degraded" | "unhealthy";
     readonly uptimeSeconds: number;
-    readonly checks: readonly { readonly name: string; readonly ok: boolean; readonly message?: string }[];
+    readonly checks: readonly HealthCheck[];
   };
   readonly management: { readonly claimedBy?: string; readonly unauthenticated?: boolean };
   readonly storage: {

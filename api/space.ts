@@ -1,10 +1,5 @@
 /** The types of the routes that report and free disk space. */
 
-/** A failed health check with this prefix and a mount point reports a filesystem that is full or nearly full. */
-export const SPACE_CHECK_PREFIX = "space ";
-/** This health check fails while the kubelet reports disk, memory or PID pressure. */
-export const PRESSURE_CHECK_NAME = "pressure";
-
 export interface FilesystemSpace {
   /** The mount point. */
   readonly path: string;

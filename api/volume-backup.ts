@@ -30,12 +30,6 @@ export interface BackedUpVolume {
   readonly problem?: string;
 }
 
-/**
- * This health check fails while a claim has no directory. An older `cctl cluster apply` treats a check whose name starts
- * with `disk` as a warning, so it still finishes on a machine whose volume had no copy.
- */
-export const MISSING_VOLUMES_CHECK_NAME = "disk contents";
-
 /** A claim that is bound to the node but has no directory on it. */
 export interface MissingVolume {
   /** `NAMESPACE/CLAIM`. */

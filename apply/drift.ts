@@ -1,4 +1,6 @@
 /** Reports drift: the ways in which a node differs from its recorded state. Drift is only reported, never corrected. */
+import type { HealthProblem } from "../api/checks/model.ts";
+import { formatCauseAndFix } from "../api/checks/report.ts";
 import type { ConfigReason, FirewallAnswer } from "../api/wire.ts";
 import type { UnitStatus } from "../lib/core/ports.ts";
 import { formatRaidMemberCount } from "../raid/report.ts";
@@ -40,9 +42,9 @@ const FIREWALL_PROBLEMS = {
 } as const;
 
 /** Describes how the kernel's firewall rules are known to differ from the node's, or returns undefined. */
-export function describeFirewallDrift(firewall: FirewallAnswer | undefined): string | undefined {
+export function findFirewallProblem(firewall: FirewallAnswer | undefined): HealthProblem | undefined {
   if (firewall?.state !== "not-loaded" && firewall?.state !== "changed") return undefined;
-  return `${FIREWALL_PROBLEMS[firewall.state]}; load them with \`cctl restart NODE corium-firewall\``;
+  return { code: "firewall-changed", cause: FIREWALL_PROBLEMS[firewall.state] };
 }
 
 export function findDriftReasons(
@@ -64,8 +66,9 @@ export function findDriftReasons(
     const message = `overlay ${name} is down, or its addresses differ from the configured ones`;
     if (!up) reasons.push({ code: "link-changed", message, path: name });
   }
-  const firewall = describeFirewallDrift(found.firewall);
-  if (firewall !== undefined) reasons.push({ code: "firewall-changed", message: `firewall ${firewall}` });
+  const firewall = findFirewallProblem(found.firewall);
+  if (firewall !== undefined)
+    reasons.push({ code: "firewall-changed", message: `firewall ${formatCauseAndFix(firewall)}` });
   if (found.hostname !== undefined && found.hostname !== "" && found.hostname !== recorded.hostname) {
     const message = `the hostname is ${found.hostname}, expected ${recorded.hostname}`;
     reasons.push({ code: "hostname", message });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { fillNodeNamePlaceholders } from "./client/insert-node-name.ts";
+import { fillNodeNamePlaceholders } from "./output/insert-node-name.ts";
 import { cctlCommands, parseCctlCommandLine } from "./command-table.ts";
 
 function commandOf(argv: readonly string[]) {

@@ -18,6 +18,7 @@ import { DOCUMENT_FINDING_CODES } from "../config/messages/codes.ts";
 import { PLANNING_FINDING_CODES } from "../provision/machine/finding-codes.ts";
 import { UNSUPPORTED_STORAGE_SECTIONS } from "../provision/storage/plan.ts";
 import { FIELD_CHANGE_EFFECT_DESCRIPTIONS, formatFieldType } from "../offline/explain-text.ts";
+import { renderChecksPage } from "./reference-checks.ts";
 import { renderPortsPage } from "./reference-ports.ts";
 import { buildExampleTableRows, readExampleClusterFiles } from "./support/examples.ts";
 import { sampleProblems } from "./support/message-samples.ts";
@@ -30,6 +31,7 @@ export function renderReferencePages(): Readonly<Record<string, string>> {
     "document.md": documentPage(),
     "findings.md": findingsPage(),
     "ports.md": renderPortsPage(markdownTable, GENERATED_NOTICE),
+    "checks.md": renderChecksPage(GENERATED_NOTICE),
     "cctl.md": cctlPage(),
     "api.md": apiPage(),
     "../examples/README.md": examplesPage(),

@@ -1,16 +1,13 @@
 /** Describes the datastore's size and alarms, and decides when etcd may be defragmented. */
+import type { HealthProblem } from "../checks/model.ts";
+import { CHECK_KINDS } from "../checks/table.ts";
 import { type AppError, appError } from "../../lib/core/app-error.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import type { DatastoreAnswer, EtcdMemberAnswer } from "../datastore.ts";
 
-/** The health check that fails while etcd refuses writes, which makes the node unhealthy. */
-export const DATASTORE_ALARM_CHECK_NAME = "datastore alarm";
-/** The health check that fails when etcd is close to its quota, or its size is unknown. */
-export const DATASTORE_SIZE_CHECK_NAME = "datastore size";
-
 const WARNING_RATIO = 0.8;
 const CORRUPT_MESSAGE = "etcd refuses all requests because the data of its members differs (alarm CORRUPT)";
-const CORRUPT_HINT = "restore a backup with `cctl restore`";
+const CORRUPT_HINT = CHECK_KINDS["datastore-corrupt"].fix;
 
 type Size = Pick<DatastoreAnswer, "sizeBytes" | "inUseBytes" | "quotaBytes">;
 
@@ -36,26 +33,20 @@ export function formatLiveDataHint({ sizeBytes, quotaBytes = 0 }: Size, command:
   return `delete objects with \`kubectl delete\` and run \`${command}\` again; or raise the quota: in k0s.patch, set spec.storage.etcd.extraArgs.quota-backend-bytes to "${suggestedBytes}" for all controllers, and run \`cctl cluster apply -f FILE --own-patch\` (without a cluster file, \`cctl apply --own-patch\`)`;
 }
 
-export interface DatastoreProblem {
-  readonly cause: "corrupt" | "full" | "nearly-full" | "unknown";
-  readonly name: string;
-  readonly message: string;
-}
-
 export function findDatastoreProblem(
   datastore: DatastoreAnswer,
   controllers: readonly string[],
-): DatastoreProblem | undefined {
-  if (datastore.alarms.includes("CORRUPT"))
-    return { cause: "corrupt", name: DATASTORE_ALARM_CHECK_NAME, message: `${CORRUPT_MESSAGE}; ${CORRUPT_HINT}` };
-  const advice = `this member has ${describeDatastoreSize(datastore)}; run \`${formatDefragCommand(controllers)}\``;
+): HealthProblem | undefined {
+  if (datastore.alarms.includes("CORRUPT")) return { code: "datastore-corrupt", cause: CORRUPT_MESSAGE };
+  const size = `this member has ${describeDatastoreSize(datastore)}`;
+  const fix = `run \`${formatDefragCommand(controllers)}\``;
   if (datastore.alarms.includes("NOSPACE")) {
-    const message = `etcd has reached its quota and refuses all writes (alarm NOSPACE); ${advice}`;
-    return { cause: "full", name: DATASTORE_ALARM_CHECK_NAME, message };
+    const cause = `etcd has reached its quota and refuses all writes (alarm NOSPACE); ${size}`;
+    return { code: "datastore-full", cause, fix };
   }
   if (!isNearQuota(datastore)) return undefined;
-  const message = `etcd is close to its quota, at which it refuses all writes; ${advice}`;
-  return { cause: "nearly-full", name: DATASTORE_SIZE_CHECK_NAME, message };
+  const cause = `etcd is close to its quota, at which it refuses all writes; ${size}`;
+  return { code: "datastore-nearly-full", cause, fix };
 }
 
 /**

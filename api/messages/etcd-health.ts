@@ -1,14 +1,8 @@
 /** Formats the health of etcd for the status and for events. */
+import type { HealthProblem } from "../checks/model.ts";
+import { CHECK_KINDS } from "../checks/table.ts";
 import { formatClusterFileRemovalHint } from "../../config/cluster/removal-hint.ts";
 import type { EtcdAnswer } from "../etcd.ts";
-
-/** The health check that fails when etcd has lost its quorum, which makes the node unhealthy. */
-export const ETCD_QUORUM_CHECK_NAME = "etcd quorum";
-/** The health check that fails when controllers run separate clusters, which also makes the node unhealthy. */
-export const CLUSTER_SPLIT_CHECK_NAME = "split cluster";
-
-const LOST_QUORUM_HINT =
-  "start the other controllers; if they are permanently lost, make this node the whole cluster with `cctl cluster recover NODE`";
 
 /** Describes how many members are up and how many more may fail. */
 export function describeEtcdQuorum({ members, quorum, quorumMargin }: EtcdAnswer): string {
@@ -22,9 +16,12 @@ export function describeEtcdQuorum({ members, quorum, quorumMargin }: EtcdAnswer
 export function describeDownEtcdMember(
   { name, address, downSince }: EtcdAnswer["members"][number],
   etcd: EtcdAnswer,
-): string {
+): HealthProblem {
   // Without a quorum etcd can't remove a member.
-  const replace = `replace it (\`cctl cluster replace\`); ${formatClusterFileRemovalHint(name)}`;
-  const advice = etcd.quorumMargin < 0 ? LOST_QUORUM_HINT : `start it, or if it is permanently lost, ${replace}`;
-  return `${name} (${address}) has not responded since ${downSince ?? ""}; ${describeEtcdQuorum(etcd)}; ${advice}`;
+  const fix =
+    etcd.quorumMargin < 0
+      ? CHECK_KINDS["etcd-quorum-lost"].fix
+      : `${CHECK_KINDS["etcd-member-down"].fix}; ${formatClusterFileRemovalHint(name)}`;
+  const cause = `${name} (${address}) has not responded since ${downSince ?? ""}; ${describeEtcdQuorum(etcd)}`;
+  return { code: "etcd-member-down", subject: name, cause, fix };
 }

@@ -20,7 +20,11 @@ import { streamHttpResponseBody } from "../../lib/client/stream-response.ts";
 import type { ClientContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { createRevocationSyncHook } from "./send-revocations.ts";
-import { fillNodeNameInResponse, fillNodeNameInJsonLine, fillNodeNamePlaceholders } from "./insert-node-name.ts";
+import {
+  fillNodeNameInResponse,
+  fillNodeNameInJsonLine,
+  fillNodeNamePlaceholders,
+} from "../output/insert-node-name.ts";
 import { type PinnedNode, formatNodeNameAndAddress, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
 import type { NodeAnswer } from "../../api/node.ts";
 

@@ -16,7 +16,7 @@ import type { ClusterFileNodes } from "../nodes/cluster-nodes.ts";
 import { mapConcurrently } from "../nodes/many-nodes.ts";
 import type { NodeStatusResult } from "../nodes/query-nodes.ts";
 import { findChangedSecretWarnings } from "../output/plan.ts";
-import { canRunPods, evaluateAddons } from "./health.ts";
+import { canRunPods, listNotInForce } from "./health.ts";
 import { fillHiddenValues } from "./hidden-values.ts";
 import { type RenderedDocument, type SeenMachine, findRunningMesh, renderClusterDocuments } from "./render.ts";
 
@@ -73,7 +73,7 @@ export async function compareClusterFile(
       const paths = listChangedPaths(one);
       if (!isAdmin) addUnconfirmedPaths(one.result, paths);
       else if (isThorough || paths.length > 0) await addDryRun(one, paths);
-      one.result.differences.push(...evaluateAddons(one, runsPods).problems);
+      one.result.differences.push(...listNotInForce(one, runsPods));
     });
   }
   const machines = read.map(({ result }) => result);

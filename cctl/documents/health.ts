@@ -1,4 +1,5 @@
 /** Decides which of a machine's failed health checks fail `cctl cluster apply`, and which are only warnings. */
+import { type Fault, formatFault, listFaults, listOtherDriftReasons } from "../../api/checks/faults.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { getValueAtPath } from "../../config/path.ts";
@@ -6,13 +7,12 @@ import { parseDuration } from "../../config/duration.ts";
 import { isOtherChartVersion } from "../../k0s/charts/model.ts";
 import { usesCni } from "../../k0s/pod-network.ts";
 
-/** Without these, the machine does not do its part in the cluster, no matter since when they have failed. */
-const MEMBERSHIP_CHECKS = /^(?:k0s|node|address|cluster|virtual address|stood down|overlay .*)$/;
-/** These describe the site, which a run cannot have changed. A new machine reports them only once it is in service. */
-const SITE_CHECKS = /^(?:disk .*|space .*|ups|clock|dns|backup|volume-backup)$/;
-/** A failed add-on does not match the file, so it also fails every later run. */
-const ADDON_CHECKS = /^add-on /;
-const CONFIG_CHECK = "configuration";
+/** With a CNI of the operator's own, no node is Ready until that has been installed, perhaps with this kubeconfig. */
+const READINESS_CODES: ReadonlySet<Fault["code"]> = new Set([
+  "node-starting",
+  "node-not-ready",
+  "node-readiness-unknown",
+]);
 
 export interface HealthEvaluation {
   readonly problems: readonly string[];
@@ -26,31 +26,34 @@ interface Expectations {
   readonly skip: ReadonlySet<string>;
 }
 
-function listFailedChecks({ health, config, bootstrapped }: NodeAnswer): ReadonlyMap<string, string> {
-  const failed = health.checks.flatMap(({ name, ok, message = "failed" }) => (ok ? [] : [[name, message] as const]));
-  const differs = bootstrapped && config.state !== "in-sync";
-  return new Map([
-    ...failed,
-    ...(differs ? [[CONFIG_CHECK, [config.state, ...config.reasons].join("; ")] as const] : []),
-  ]);
+function failsRun(fault: Fault, { before, document, skip }: Expectations): boolean {
+  const { name, code, subject = "", kind } = fault;
+  if (READINESS_CODES.has(code) && usesCni(document, "custom")) return false;
+  if (code === "etcd-member-down" && skip.has(subject.toLowerCase())) return false;
+  if (kind.apply !== "if-new") return kind.apply !== "never";
+  return before === undefined || listFaults(before).every((earlier) => earlier.name !== name);
 }
 
-export function evaluateMachineHealth(status: NodeAnswer, { before, document, skip }: Expectations): HealthEvaluation {
+/**
+ * A drift means that part of the file is not in force, so it fails every run. A change that was pending before the run
+ * does not, because the plan has dealt with it. The drift of an array, for example, is left to its health check.
+ */
+function findConfigProblems(status: NodeAnswer, before: NodeAnswer | undefined): readonly string[] {
+  const { state } = status.config;
+  if (state === "in-sync") return [];
+  const reasons = listOtherDriftReasons(status);
+  if (state === "drifted" && reasons.length === 0 && status.config.reasons.length > 0) return [];
+  if (state !== "drifted" && before?.bootstrapped === true && before.config.state !== "in-sync") return [];
+  return [`configuration: ${[state, ...reasons].join("; ")}`];
+}
+
+export function evaluateMachineHealth(status: NodeAnswer, expectations: Expectations): HealthEvaluation {
   if (!status.bootstrapped) return { problems: ["not in service"], warnings: [] };
-  const earlier = before === undefined ? new Map<string, string>() : listFailedChecks(before);
-  const isTolerated = (name: string): boolean => {
-    // With a CNI of the operator's own, no node is Ready until that has been installed, perhaps with this kubeconfig.
-    if (name === "node" && usesCni(document, "custom")) return true;
-    if (SITE_CHECKS.test(name) || skip.has(name.replace("etcd member ", "").toLowerCase())) return true;
-    return earlier.has(name) && !MEMBERSHIP_CHECKS.test(name) && !ADDON_CHECKS.test(name);
-  };
-  const checks = [...listFailedChecks(status)];
-  const format = ([name, message]: readonly [string, string]): string => `${name}: ${message}`;
-  if (status.health.verdict === "unhealthy") return { problems: checks.map(format), warnings: [] };
+  const faults = listFaults(status);
+  const failing = faults.filter((fault) => status.health.verdict === "unhealthy" || failsRun(fault, expectations));
   return {
-    problems: checks.filter(([name]) => !isTolerated(name)).map(format),
-    // The plan has already warned about a configuration that differed before the run.
-    warnings: checks.filter(([name]) => isTolerated(name) && name !== CONFIG_CHECK).map(format),
+    problems: [...failing.map(formatFault), ...findConfigProblems(status, expectations.before)],
+    warnings: faults.filter((fault) => !failing.includes(fault)).map((fault) => `${formatFault(fault)}; ${fault.fix}`),
   };
 }
 
@@ -91,13 +94,21 @@ export function evaluateAddons({ status, document }: ReportingMachine, runsPods:
   return { problems, warnings };
 }
 
-/** Lists, as `MACHINE: PROBLEM`, the add-ons in which the machines in service differ from the file. */
-export const listAddonDifferences = (
+/** Lists the add-ons and the other parts of its document that are not in force on a machine. */
+export const listNotInForce = (machine: ReportingMachine, runsPods: boolean): readonly string[] => [
+  ...new Set([
+    ...listFaults(machine.status).flatMap((fault) => (fault.kind.apply === "declared" ? formatFault(fault) : [])),
+    ...evaluateAddons(machine, runsPods).problems,
+  ]),
+];
+
+/** Lists, as `MACHINE: PROBLEM`, what the file declares but is not in force on the machines in service. */
+export const listClusterDifferences = (
   machines: readonly (ReportingMachine & { readonly label: string })[],
 ): readonly string[] =>
   machines
     .filter(({ status }) => status.bootstrapped)
-    .flatMap((one) => evaluateAddons(one, canRunPods(machines)).problems.map((problem) => `${one.label}: ${problem}`));
+    .flatMap((one) => listNotInForce(one, canRunPods(machines)).map((problem) => `${one.label}: ${problem}`));
 
 /** Returns the longest timeout that the document sets for an add-on, or 0 if it sets none. */
 export const longestAddonTimeoutMs = (document: Document | undefined): number =>

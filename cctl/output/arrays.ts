@@ -1,4 +1,6 @@
-/** Formats a RAID array for `cctl status`: its progress, its inactive members and how to repair it. */
+/** Formats a RAID array for `cctl status`: its progress and its inactive members. */
+import type { Fault } from "../../api/checks/faults.ts";
+import { formatCheckName } from "../../api/checks/report.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { escapeControlChars } from "./printable.ts";
 
@@ -12,35 +14,11 @@ export const formatInactiveRaidMembers = ({ members = [] }: ArrayAnswer): readon
       return escapeControlChars(`${name || "a disk"}: ${state}`);
     });
 
-/**
- * Returns advice on repairing an array; `node` is the node's local name. Returns undefined for an array that awaits a
- * start, because the node's message already has the advice.
- */
-export function formatArrayRepairHint(
-  { name, state, awaitsStart, members = [] }: ArrayAnswer,
-  node: string,
-): string | undefined {
-  if (awaitsStart !== undefined) return undefined;
-  if (state === "rebuilding") return "the array rebuilds automatically and stays in use meanwhile";
-  if (state !== "degraded")
-    return escapeControlChars(
-      `reconnect the array's disks and reboot; cctl disk list ${node} lists the detected disks`,
-    );
-  const lost = members.filter((member) => ["failed", "detached", "missing"].includes(member.state));
-  const old = lost.find(({ serial = "" }) => /^[\w.:-]+$/.test(serial))?.serial ?? "SERIAL";
-  const replace = `cctl disk replace ${node} ${name} --old ${old} --new SERIAL`;
-  return escapeControlChars(`install a new disk, then run: ${replace} (cctl disk list ${node} shows serials)`);
-}
-
 export const formatPercent = (done: number | undefined): string => (done === undefined ? "" : `${done.toFixed(0)} %`);
 
-/**
- * Inserts the RAID level and progress into the node's message about an array, before any advice that follows a
- * semicolon.
- */
-export function withArrayLevelAndProgress(message: string, { level, progressPercent }: ArrayAnswer): string {
-  const [state = "", ...advice] = message.split("; ");
-  return [[state, level, formatPercent(progressPercent)].filter((part) => part !== "").join(", "), ...advice].join(
-    "; ",
-  );
-}
+/** Returns the array that a fault is about, if any. */
+export const findFaultyArray = ({ storage }: NodeAnswer, { name }: Fault): ArrayAnswer | undefined =>
+  storage.arrays.find((array) => name === formatCheckName({ code: "array-degraded", subject: array.name }));
+
+export const withArrayLevelAndProgress = (cause: string, { level, progressPercent }: ArrayAnswer): string =>
+  [cause, level, formatPercent(progressPercent)].filter((part) => part !== "").join(", ");

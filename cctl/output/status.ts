@@ -1,15 +1,12 @@
 /** Formats the text output of `cctl status`. All values come from a node, so they must be escaped. */
+import { fillNodeNamePlaceholders } from "./insert-node-name.ts";
+import { formatFault, hasFault, listFaults, listOtherDriftReasons } from "../../api/checks/faults.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import { formatColumns, type LabeledRow } from "../../lib/core/columns.ts";
 import { type Colorizer, formatShortDuration, escapeControlChars, escapeControlCharsDeep } from "./printable.ts";
-import {
-  formatArrayRepairHint,
-  formatInactiveRaidMembers,
-  formatPercent,
-  withArrayLevelAndProgress,
-} from "./arrays.ts";
+import { findFaultyArray, formatInactiveRaidMembers, formatPercent, withArrayLevelAndProgress } from "./arrays.ts";
 import { formatClusterLabel } from "./cluster-label.ts";
 import { formatAutoUpgradeRows } from "./auto-upgrade.ts";
 import { formatBackupStatus } from "./backup.ts";
@@ -70,18 +67,13 @@ export function buildStatusRows(
   add("node", paint(escapeControlChars(node.hostname), "bold"), localNameNote, ...identity);
   add("rehearsal", node.rehearsal && paint(escapeControlChars(describeRehearsal(node.rehearsal)), "yellow"));
   add("health", formatVerdict(node, paint), `up ${formatShortDuration(node.health.uptimeSeconds)}`);
-  const failed = node.health.checks.filter(({ ok }) => !ok);
-  for (const check of failed) {
-    const colour = check.name === "node" && node.kubernetes?.nodeStarting === true ? "yellow" : "red";
-    const array = node.storage.arrays.find(({ name }) => check.name === `array ${name}`);
-    const message = `${check.name}: ${check.message ?? "not ok"}`;
-    add(
-      "",
-      paint(escapeControlChars(array === undefined ? message : withArrayLevelAndProgress(message, array)), colour),
-    );
-    if (array === undefined) continue;
-    for (const line of [...formatInactiveRaidMembers(array), formatArrayRepairHint(array, localName)])
-      add("", line === undefined ? "" : `  ${line}`);
+  const faults = listFaults(node);
+  for (const fault of faults) {
+    const array = findFaultyArray(node, fault);
+    const text = array === undefined ? formatFault(fault) : withArrayLevelAndProgress(formatFault(fault), array);
+    add("", paint(escapeControlChars(text), fault.code === "node-starting" ? "yellow" : "red"));
+    for (const line of array === undefined ? [] : formatInactiveRaidMembers(array)) add("", `  ${line}`);
+    add("", `  fix: ${escapeControlChars(fillNodeNamePlaceholders(fault.fix, localName))}`);
   }
   const { setup, kubernetes } = node;
   if (setup?.state === "waiting" && setup.message !== undefined) {
@@ -128,7 +120,7 @@ export function buildStatusRows(
     claimedBy === undefined ? paint("not claimed yet", "yellow") : escapeControlChars(claimedBy),
     unauthenticated === true && paint("claimed without a code", "yellow"),
   );
-  const driftReasons = driftReasonsNotInHealthChecks(node);
+  const driftReasons = listOtherDriftReasons(node);
   const configState = node.config.state === "in-sync" ? "in-sync" : paint(node.config.state, "yellow");
   add("config", configState, driftReasons.length < node.config.reasons.length && "see health");
   for (const reason of driftReasons) add("", escapeControlChars(reason));
@@ -159,7 +151,7 @@ export function buildStatusRows(
   }
   for (const array of node.storage.arrays) {
     // A failed array is fully described among the health checks.
-    if (failed.some((check) => check.name === `array ${array.name}`)) continue;
+    if (faults.some((fault) => findFaultyArray(node, fault) === array)) continue;
     const members = formatRaidMemberCount(array);
     add(
       "array",
@@ -241,30 +233,17 @@ export function buildStatusRows(
 }
 
 /**
- * Returns the drift reasons that no failed health check already shows. A failed array, mount or overlay also counts as
- * drift, but is reported only once.
- */
-export function driftReasonsNotInHealthChecks({ config, health }: NodeAnswer): readonly string[] {
-  const failedChecks = health.checks.filter(
-    ({ ok, name }) => !ok && /^(?:(?:array|mount|overlay) |firewall$)/.test(name),
-  );
-  return config.reasons.filter(
-    (reason) => !failedChecks.some(({ name }) => reason.startsWith(`${name.replace(/^mount /, "")} `)),
-  );
-}
-
-/**
  * Checks whether a claimed node is still waiting for its document. A document without a role does not count, because it
  * only configures how the node is claimed.
  */
-export const isAwaitingDocument = ({ management, role, config, operation, health, phase }: NodeAnswer): boolean =>
-  management.claimedBy !== undefined &&
-  role === undefined &&
-  config.state === "unconfigured" &&
-  config.givenRole === undefined &&
-  phase !== "degraded" &&
-  operation === undefined &&
-  !health.checks.some(({ name, ok }) => name === "bootstrap" && !ok);
+export const isAwaitingDocument = (node: NodeAnswer): boolean =>
+  node.management.claimedBy !== undefined &&
+  node.role === undefined &&
+  node.config.state === "unconfigured" &&
+  node.config.givenRole === undefined &&
+  node.phase !== "degraded" &&
+  node.operation === undefined &&
+  !hasFault(node, "bootstrap-failed");
 
 const EXPIRY_WARNING_DAYS = 60;
 const CA_EXPIRY_WARNING_DAYS = 365;
@@ -315,8 +294,8 @@ function formatNodeReadiness(
 
 function formatVerdict(node: NodeAnswer, paint: Colorizer): string {
   const colours = { healthy: "green", pending: "yellow", degraded: "yellow", unhealthy: "red" } as const;
-  const failed = node.health.checks.filter(({ ok }) => !ok);
-  const isStarting = node.kubernetes?.nodeStarting === true && failed.every(({ name }) => name === "node");
+  const isStarting =
+    node.kubernetes?.nodeStarting === true && listFaults(node).every(({ code }) => code === "node-starting");
   const health = describeHealth(node);
   return paint(isStarting ? "starting" : health, colours[health]);
 }

@@ -125,7 +125,7 @@ test("a pulled cable is reported with the name of the port, not that of the VLAN
     findNetworkOutage(document, { nodeIp }, links),
     findNetworkOutage(document, {}, links),
   ])
-    expect(outage?.message).toBe("waiting for a carrier on eno1");
+    expect(outage?.cause).toBe("waiting for a carrier on eno1");
 });
 
 test("an interface is matched by its name if another one has the same MAC address", async () => {

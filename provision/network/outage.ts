@@ -1,4 +1,5 @@
 /** Pure functions that tell an outage of the site's network from an address that the node has lost for good. */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { Document } from "../../config/document.ts";
 import { isInAnyRange, isSameIpAddress } from "../../config/ip.ts";
 import { overlayNodeAddress } from "../../k0s/addresses.ts";
@@ -6,11 +7,10 @@ import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { getLinkId } from "../../render/network.ts";
 import { listGlobalAddresses, type NetworkLink } from "../machine/facts.ts";
 import { linkMatchesId } from "./parse.ts";
-import { describeAwaitedOnLinks, describeMissingSiteAddress, listSiteLinks, toCabledLinks } from "./site.ts";
+import { describeLinkOutage, findMissingSiteAddress, listSiteLinks, toCabledLinks } from "./site.ts";
 
-export interface NetworkOutage {
-  /** What is awaited, such as `waiting for a carrier on eno1`. */
-  readonly message: string;
+/** The cause says what is awaited, such as `waiting for a carrier on eno1`. */
+export interface NetworkOutage extends HealthProblem {
   /** False if the node has another address, so that it may also have moved and the link be unused. */
   readonly isCertain: boolean;
 }
@@ -27,9 +27,9 @@ export function findNetworkOutage(
   const network = { links, routes: [] };
   const own = Object.values(recorded).filter((each) => each !== undefined && each !== overlayNodeAddress(document));
   const missing = own.find((address) => !links.some((link) => hasAddress(link, address)));
-  const noSiteAddress = describeMissingSiteAddress(document, network);
+  const noSiteAddress = findMissingSiteAddress(document, network);
   if (missing === undefined)
-    return own.length > 0 || noSiteAddress === undefined ? undefined : { message: noSiteAddress, isCertain: true };
+    return own.length > 0 || noSiteAddress === undefined ? undefined : { ...noSiteAddress, isCertain: true };
   const siteLinks = listSiteLinks(document, network);
   const spec = document.links?.find(({ addresses }) =>
     addresses.some((cidr) => isSameIpAddress(cidr.split("/")[0] ?? "", missing)),
@@ -37,9 +37,7 @@ export function findNetworkOutage(
   const family = missing.includes(":") ? 6 : 4;
   const isEmpty = (link: NetworkLink): boolean => listGlobalAddresses(link, family).length === 0;
   const waitOn = (awaited: readonly NetworkLink[], isCertain: boolean): NetworkOutage | undefined =>
-    awaited.length === 0
-      ? undefined
-      : { message: `waiting for ${describeAwaitedOnLinks(toCabledLinks(awaited, network), "or")}`, isCertain };
+    awaited.length === 0 ? undefined : { ...describeLinkOutage(toCabledLinks(awaited, network)), isCertain };
   if (spec !== undefined)
     return waitOn(
       siteLinks.filter((link) => linkMatchesId(link, getLinkId(spec)) && !link.hasCarrier),
@@ -47,7 +45,7 @@ export function findNetworkOutage(
     );
   const last = siteLinks.find(({ name }) => name === lastLinks.get(missing));
   if (last !== undefined) return waitOn([last].filter(isEmpty), true);
-  if (siteLinks.length === 0) return { message: "waiting for a network interface", isCertain: true };
+  if (siteLinks.length === 0) return { ...describeLinkOutage([]), isCertain: true };
   const subnets = siteLinks
     .flatMap((link) => listGlobalAddresses(link))
     .map((each) => `${each.address}/${each.prefix}`);

@@ -1,4 +1,5 @@
 /** Pure functions that find a machine's links to the site's network, and describe what they still lack. */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { Document } from "../../config/document.ts";
 import { getIpFamily, normalizeIp } from "../../config/ip.ts";
 import { overlayNodeAddress } from "../../k0s/addresses.ts";
@@ -43,12 +44,27 @@ export const findRequiredFamily = (document: Document): 4 | 6 | undefined =>
     ? undefined
     : getIpFamily(document.network.podCIDR);
 
-/** Returns a message such as `waiting for a carrier on eno1`, or undefined once the node is on the site's network. */
-export function describeMissingSiteAddress(document: Document, network: NetworkState): string | undefined {
+/** Describes the wait for any one of these links. A port with a cable is taken for the one that is meant to work. */
+export function describeLinkOutage(links: readonly NetworkLink[]): HealthProblem {
+  if (links.length === 0) return { code: "no-network-adapter", cause: "waiting for a network interface" };
+  const cabled = links.filter(({ hasCarrier }) => hasCarrier);
+  return {
+    code: cabled.length > 0 ? "no-dhcp-lease" : "no-carrier",
+    subject: (cabled.length > 0 ? cabled : links).map(({ name }) => name).join(" or "),
+    cause: `waiting for ${describeAwaitedOnLinks(links, "or")}`,
+  };
+}
+
+/** Returns undefined once the node is on the site's network. */
+export function findMissingSiteAddress(document: Document, network: NetworkState): HealthProblem | undefined {
   const links = listSiteLinks(document, network);
   if (links.some((link) => listGlobalAddresses(link, findRequiredFamily(document)).length > 0)) return undefined;
-  return `waiting for ${links.length === 0 ? "a network interface" : describeAwaitedOnLinks(toCabledLinks(links, network), "or")}`;
+  return describeLinkOutage(toCabledLinks(links, network));
 }
+
+/** Returns a message such as `waiting for a carrier on eno1`, or undefined once the node is on the site's network. */
+export const describeMissingSiteAddress = (document: Document, network: NetworkState): string | undefined =>
+  findMissingSiteAddress(document, network)?.cause;
 
 /** Finds the link that the first matching hint names. A hint is an interface's name, MAC address or IP address. */
 export function findLinkByHints(links: readonly NetworkLink[], hints: readonly string[]): NetworkLink | undefined {

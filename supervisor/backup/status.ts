@@ -1,4 +1,6 @@
 /** Reports the state of scheduled backups for the node status. */
+import type { HealthProblem } from "../../api/checks/model.ts";
+import { formatCauseAndFix } from "../../api/checks/report.ts";
 import { usableAgeRecipients } from "../../config/age-key.ts";
 import type { Document } from "../../config/document.ts";
 import type { BackupStanding } from "../../api/backup.ts";
@@ -14,8 +16,22 @@ const HOUR_MS = 60 * 60_000;
 
 const stripMilliseconds = (at: string): string => at.replace(/\.\d+Z$/, "Z");
 
-export const NO_FUTURE_RUN =
-  "the backup schedule has no future run time; correct backup.schedule and apply the document";
+const NO_FUTURE_RUN_PROBLEM: HealthProblem = {
+  code: "backup-missed",
+  cause: "the backup schedule has no future run time",
+  fix: "correct backup.schedule and apply the document",
+};
+export const NO_FUTURE_RUN = formatCauseAndFix(NO_FUTURE_RUN_PROBLEM);
+
+interface BackupReport {
+  readonly standing: BackupStanding;
+  readonly problems: readonly HealthProblem[];
+}
+
+const toReport = (standing: BackupStanding, problem: HealthProblem | undefined): BackupReport =>
+  problem === undefined
+    ? { standing, problems: [] }
+    : { standing: { ...standing, problem: formatCauseAndFix(problem) }, problems: [problem] };
 
 export type BackupStatusDependencies = Pick<BackupDependencies, "host" | "state" | "paths">;
 
@@ -48,14 +64,18 @@ export function createDueTimeReader({ host, state, paths }: BackupStatusDependen
 export function createBackupStatusReader(ports: BackupStatusDependencies) {
   const { host, state } = ports;
   const readDueTime = createDueTimeReader(ports);
-  return async (document: Document | undefined): Promise<BackupStanding | undefined> => {
+  return async (document: Document | undefined): Promise<BackupReport | undefined> => {
     const baseline = state.baseline.get();
     if (document?.backup === undefined || document.role === "worker" || baseline === undefined) return undefined;
     const { schedule, recipients } = document.backup;
     const { good, failed } = readScheduledBackupRecord(state);
     const status = { schedule, ...(good && { good }) };
     if (usableAgeRecipients(recipients).length === 0) {
-      return { ...status, problem: `${NO_BACKUP_KEY_ERROR.message}; ${NO_BACKUP_KEY_ERROR.hint}` };
+      return toReport(status, {
+        code: "backup-missed",
+        cause: NO_BACKUP_KEY_ERROR.message,
+        fix: NO_BACKUP_KEY_ERROR.hint,
+      });
     }
     const due = await readDueTime(schedule, good === undefined ? 0 : Date.parse(good.at));
     const isOverdue = due !== undefined && host.clock.nowMs() > Date.parse(due) + OVERDUE_GRACE_MS;
@@ -64,20 +84,13 @@ export function createBackupStatusReader(ports: BackupStatusDependencies) {
       good !== undefined && isInTheFuture(Date.parse(good.at), host.clock.nowMs())
         ? `the last backup is dated ${stripMilliseconds(good.at)}, which is in the future`
         : undefined;
-    if (due === undefined && failed === undefined) {
-      return {
-        ...status,
-        problem: NO_FUTURE_RUN,
-      };
+    const standing = { ...status, ...(due && { due }) };
+    if (failed !== undefined) {
+      const cause = `the last run failed at ${stripMilliseconds(failed.at)}: ${failed.reason}`;
+      return toReport(standing, { code: "backup-failed", cause, summary: `the last backup failed: ${failed.reason}` });
     }
-    const problem =
-      failed === undefined
-        ? (overdue ?? misdated)
-        : `the last run failed at ${stripMilliseconds(failed.at)}: ${failed.reason}`;
-    return {
-      ...status,
-      ...(due && { due }),
-      ...(problem && { problem: `${problem}; run \`cctl backup run NODE\` to create a backup now` }),
-    };
+    if (due === undefined) return toReport(standing, NO_FUTURE_RUN_PROBLEM);
+    const cause = overdue ?? misdated;
+    return toReport(standing, cause === undefined ? undefined : { code: "backup-missed", cause });
   };
 }

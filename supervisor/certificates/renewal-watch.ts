@@ -2,6 +2,8 @@
  * Restarts k0s on a controller before its certificates expire, because k0s renews them only when it starts
  * (docs/adr/0413-certificate-renewal.md). Until they are due, a poll reads three files and starts no program.
  */
+import { formatCauseAndFix } from "../../api/checks/report.ts";
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { ConfigReason } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
@@ -21,7 +23,6 @@ import {
   usableLifetimeMs,
 } from "../node/certificate-validity.ts";
 import { readCertificateExpiries } from "../node/certificates.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
 import { readK0sBlockReason } from "../node/k0s-hold.ts";
 import {
   createWatcher,
@@ -115,13 +116,17 @@ export function createCertificateRenewalWatcher(watch: RenewalWatchDependencies)
   }
 
   function reportObstacle({ code, message: reason, hint }: AppError, due: DueRenewal): void {
-    const message = `postponed: ${reason}${hint === undefined ? "" : `; ${hint}`}`;
+    const problem: HealthProblem = { code: "certificate-renewal-postponed", cause: `postponed: ${reason}`, fix: hint };
     const isLate = due.certificates.some((each) => needsAttention(each, host.clock.nowMs()));
-    problems = isLate ? [{ name: "certificate renewal", message }] : [];
+    problems = isLate ? [problem] : [];
     // Waiting for another controller's turn is routine.
     if (code === "lease-held" || reportedCodes.has(code)) return;
     reportedCodes.add(code);
-    recordWatcherEvents(watch, { kind: "certificate", severity: "warning", message: `certificate renewal ${message}` });
+    recordWatcherEvents(watch, {
+      kind: "certificate",
+      severity: "warning",
+      message: `certificate renewal ${formatCauseAndFix(problem)}`,
+    });
   }
 
   async function poll(): Promise<void> {

@@ -28,7 +28,8 @@ export function renderKeyHelpLine(view: ConsoleView): string {
 }
 
 /** Returns true while an NTP server or an operator has to set the clock, for bootstrap or for the node's health. */
-const isClockWrong = (view: ConsoleView): boolean => listConsoleProblems(view).some(({ name }) => name === "clock");
+const isClockWrong = (view: ConsoleView): boolean =>
+  listConsoleProblems(view).some(({ code }) => code === "clock-suspect");
 
 export const hasLockedVolume = ({ node }: Pick<ConsoleView, "node">): boolean =>
   node?.storage.volumes?.some(({ state }) => state === "locked") ?? false;
@@ -90,7 +91,7 @@ export function renderFullStatusLines(view: ConsoleView): readonly string[] {
     ...renderDiskMove(view),
     ...renderWork(view),
     ...renderClaim(view),
-    ...problems.filter(({ name }) => name !== "board").map(({ text }) => `problem: ${text}`),
+    ...problems.filter(({ code }) => code !== "disk-moved").map(({ text }) => `problem: ${text}`),
     ...renderWarnings(view),
     ...renderConfig(view.node),
     ...renderReleases(view.node),

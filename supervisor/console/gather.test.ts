@@ -153,10 +153,13 @@ test("does not run ip again until the stamp changes", async () => {
   const responses = [addresses, '[{"ifname":"eth0","flags":["UP"]}]'];
   const read = createNodeNetworkReader(fakeHost({ programs: { ip: () => responses.shift() ?? "" } }));
   expect(await read("a")).toBe(await read("a"));
-  expect(await read("b")).toEqual({ addresses: [], awaitedNetwork: "waiting for a carrier on eth0" });
+  expect(await read("b")).toEqual({
+    addresses: [],
+    awaitedNetwork: { code: "no-carrier", subject: "eth0", cause: "waiting for a carrier on eth0" },
+  });
 });
 
 test("reports a link that is administratively down as coming up, not as lacking a carrier", async () => {
   const read = createNodeNetworkReader(fakeHost({ programs: { ip: () => '[{"ifname":"eth0","flags":[]}]' } }));
-  expect((await read()).awaitedNetwork).toBe("waiting for eth0 to come up");
+  expect((await read()).awaitedNetwork?.cause).toBe("waiting for eth0 to come up");
 });

@@ -18,7 +18,7 @@ import {
   listGlobalAddresses,
   type NetworkLink,
 } from "../../provision/machine/facts.ts";
-import { describeAwaitedOnLinks } from "../../provision/network/site.ts";
+import { describeLinkOutage } from "../../provision/network/site.ts";
 import { readLinks } from "../node/network-outage.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { type BootstrapStatus, bootstrapStatusPath, parseBootstrapStatus } from "../node/bootstrap-status.ts";
@@ -178,10 +178,9 @@ function describeLinks(links: readonly NetworkLink[]): NetworkView {
   const nics = uplinks.filter(isPhysicalNic);
   // Linux reports no carrier until a link is set up, which happens late in the boot.
   const isStarting = nics.length > 0 && nics.every(({ isUp }) => !isUp);
-  const awaited = isStarting
-    ? `${nics.map(({ name }) => name).join(" or ")} to come up`
-    : describeAwaitedOnLinks(nics, "or") || "a network interface";
-  return { addresses, awaitedNetwork: `waiting for ${awaited}` };
+  if (!isStarting) return { addresses, awaitedNetwork: describeLinkOutage(nics) };
+  const subject = nics.map(({ name }) => name).join(" or ");
+  return { addresses, awaitedNetwork: { code: "link-starting", subject, cause: `waiting for ${subject} to come up` } };
 }
 
 export interface ConsoleViewSources {

@@ -1,4 +1,5 @@
 /** The data that the console screen shows. gather.ts collects it and frame.ts renders it. */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { EventRecord } from "../../api/records.ts";
@@ -11,7 +12,7 @@ export interface ConsoleView {
   /** The node's addresses with their prefix length, excluding loopback and link-local addresses. */
   readonly addresses: readonly { readonly link: string; readonly address: string }[];
   /** What the machine lacks to be on the site's network, such as `waiting for a carrier on eno1`. */
-  readonly awaitedNetwork?: string;
+  readonly awaitedNetwork?: HealthProblem;
   /** The node's status. It is undefined while the API is unreachable, and `apiProblem` then gives the reason. */
   readonly node?: NodeAnswer;
   readonly apiProblem?: string;

@@ -71,7 +71,12 @@ async function createHealthyNode() {
   const readDocument = createCurrentDocumentReader(state);
   const watches = [
     createEtcdWatcher({ ...ports, hasEtcd: () => true, memoryPath: "/run/etcd.json" }),
-    createDnsWatcher({ ...ports, document: () => readDocument()?.document, memoryPath: "/run/dns.json" }),
+    createDnsWatcher({
+      ...ports,
+      document: () => readDocument()?.document,
+      memoryPath: "/run/dns.json",
+      serversPath: "/state/dns.json",
+    }),
   ];
   const status = createTestStatusService(state, {
     host,
@@ -120,7 +125,7 @@ const FAULTS: [name: string, inject: Fault, health: string, firstProblem: RegExp
     "no lease",
     ({ network }) => (network.lease = undefined),
     "unhealthy: no DHCP lease on eno1",
-    /^no DHCP lease on eno1; check the router$/,
+    /^no DHCP lease on eno1; check the router \(press n/,
   ],
   [
     "another lease",
@@ -153,7 +158,7 @@ const FAULTS: [name: string, inject: Fault, health: string, firstProblem: RegExp
       return stopK0s(node);
     },
     "unhealthy: the disk for /var is full",
-    /^space \/var: full; .*cctl disk usage/,
+    /^the disk for \/var is full; .*cctl disk usage/,
   ],
   [
     "a failed disk",
@@ -165,13 +170,13 @@ const FAULTS: [name: string, inject: Fault, health: string, firstProblem: RegExp
     "k0s down",
     stopK0s,
     "unhealthy: Kubernetes (k0s) is not running",
-    /^k0s: k0scontroller.service is not active; press l/,
+    /^k0s: k0scontroller.service is not active; .*cctl restart NODE k0scontroller.*press l/,
   ],
   [
     "lost quorum",
     ({ site }) => (site.hasPeers = false),
     "unhealthy: etcd quorum: 1 of 3 members up, quorum lost (needs 2)",
-    /quorum lost.*switch on the other controllers/,
+    /quorum lost.*start the other controllers/,
   ],
   [
     "a failed backup",
@@ -248,14 +253,18 @@ test.each([
 
 test("suggests a static address to a node that is not in service and has no lease", async () => {
   const { node: _, ...view } = await (await createHealthyNode()).viewAfterMinutes();
-  expect(renderStatusLines({ ...view, awaitedNetwork: "waiting for a DHCP lease on eno1" })).toContain(
-    "problem: no DHCP lease on eno1; check the router, or press e to set a static address",
+  expect(
+    renderStatusLines({ ...view, awaitedNetwork: { code: "no-dhcp-lease", subject: "eno1", cause: "" } }),
+  ).toContain(
+    "problem: no DHCP lease on eno1; check the router, or press e to set a static address (press n to check the network)",
   );
 });
 
 test("points to the driver's errors while a link does not come up", async () => {
   const { node: _, ...view } = await (await createHealthyNode()).viewAfterMinutes();
-  expect(renderStatusLines({ ...view, awaitedNetwork: "waiting for eno1 to come up" })).toContain(
-    "problem: waiting for eno1 to come up; if this lasts, press l for driver errors",
+  expect(
+    renderStatusLines({ ...view, awaitedNetwork: { code: "link-starting", cause: "waiting for eno1 to come up" } }),
+  ).toContain(
+    "problem: waiting for eno1 to come up; if this lasts, check the kernel's log for driver errors (press l for the log)",
   );
 });

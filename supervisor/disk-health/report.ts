@@ -1,10 +1,10 @@
 /** Builds the disk health part of the node status from stored records, without querying any disk's SMART data. */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { CareAnswer, SmartAnswer } from "../../api/disk-health.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
 import { readDiskHealthRecords } from "./records.ts";
-import { formatSmartDiskName, findSmartRecord, formatPredictedDiskFailure } from "./smart.ts";
+import { formatSmartDiskName, findSmartRecord, describePredictedDiskFailure } from "./smart.ts";
 
 /**
  * Reports only disks that are currently present, under their current device names. Returns undefined before the first
@@ -33,7 +33,5 @@ export async function readDiskHealthReport(
 
 export const findFailingDisks = (disks: readonly SmartAnswer[]): readonly HealthProblem[] =>
   disks.flatMap((disk) =>
-    disk.last?.health === "failing"
-      ? [{ name: `disk ${formatSmartDiskName(disk)}`, message: formatPredictedDiskFailure(disk.last.reasons) }]
-      : [],
+    disk.last?.health === "failing" ? [describePredictedDiskFailure(formatSmartDiskName(disk), disk.last.reasons)] : [],
   );

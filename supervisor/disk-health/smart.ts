@@ -1,4 +1,6 @@
 /** Reads the SMART health of every disk and reports each warning sign once per disk. */
+import type { HealthProblem } from "../../api/checks/model.ts";
+import { formatCauseAndFix } from "../../api/checks/report.ts";
 import type { SmartAnswer } from "../../api/disk-health.ts";
 import { readSmartHealth } from "../../disks/smart/read.ts";
 import { type DiskIdentity, isSameDisk } from "../../lib/core/disk.ts";
@@ -15,8 +17,11 @@ type Disks = ReadonlyMap<string, DiskIdentity>;
 export const formatSmartDiskName = ({ serial, device }: SmartAnswer): string =>
   serial === undefined ? device : `serial ${serial} (${device})`;
 
-export const formatPredictedDiskFailure = (reasons: readonly string[]): string =>
-  `is predicted by SMART to fail: ${reasons.join(", ")}; back up its data and replace it (in an array: \`cctl disk replace\`)`;
+export const describePredictedDiskFailure = (subject: string, reasons: readonly string[]): HealthProblem => ({
+  code: "disk-failing",
+  subject,
+  cause: `is predicted by SMART to fail: ${reasons.join(", ")}`,
+});
 
 /**
  * Finds a disk's record by serial or WWN. The kernel device name is used only for disks that have no identity or share
@@ -71,7 +76,11 @@ function listWarningSigns(disk: SmartAnswer): readonly (readonly [sign: string, 
     return [
       [
         "failing",
-        { kind: "disk-failing", severity: "error", message: `${subject} ${formatPredictedDiskFailure(last.reasons)}` },
+        {
+          kind: "disk-failing",
+          severity: "error",
+          message: `${subject} ${formatCauseAndFix(describePredictedDiskFailure(subject, last.reasons))}`,
+        },
       ],
     ];
   if (silence === "no-answer") {

@@ -1,4 +1,5 @@
 /** Reports the encryption of a running node, and replaces its recovery key. */
+import { formatCauseAndFix } from "../../api/checks/report.ts";
 import type { SystemEncryptionStatus } from "../../api/encryption.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
@@ -23,7 +24,7 @@ import { readTpmFacts } from "../../luks/volumes.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { recordWatcherEvents } from "../node/watch-loop.ts";
-import { describeEncryptionProblems } from "./problems.ts";
+import { findEncryptionProblems } from "./problems.ts";
 import { withEncryptedCopy } from "./recovery-key.ts";
 import { BOUND_AT_UNLOCK_PATH } from "./unlock.ts";
 
@@ -96,7 +97,7 @@ export function createSystemEncryptionService(
       const current = await status();
       if (!current.ok || state.meta.get("reminded-of-encryption") === state.bootId) return;
       state.meta.set("reminded-of-encryption", state.bootId);
-      for (const message of describeEncryptionProblems(current.value))
+      for (const message of findEncryptionProblems(current.value).map(formatCauseAndFix))
         recordWatcherEvents({ host, state }, { kind: "encryption", severity: "warning", message });
     },
   };

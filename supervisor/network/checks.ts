@@ -1,4 +1,5 @@
 /** Checks the way from the node to its cluster. The results are ordered so that the first failure explains the others. */
+import { formatCauseAndFix } from "../../api/checks/report.ts";
 import type { NetworkCheck } from "../../api/network.ts";
 import type { Document } from "../../config/document.ts";
 import { getValueAtPath } from "../../config/path.ts";
@@ -80,7 +81,7 @@ async function checkGateway(host: Host, network: NetworkState): Promise<Outcome>
 async function checkDns(host: Host): Promise<Outcome> {
   const servers = await readDnsServers(host);
   const responding = await findRespondingDnsServers(host, servers);
-  if (responding.length === 0) return failed(describeDnsOutage(servers));
+  if (responding.length === 0) return failed(formatCauseAndFix(describeDnsOutage(servers)));
   return passed(
     servers.map((server) => `${server} ${responding.includes(server) ? "responds" : "does not respond"}`).join(", "),
   );

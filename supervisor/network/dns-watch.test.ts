@@ -1,3 +1,4 @@
+import { asChecks } from "../../test/support/health-checks.ts";
 import { expect, mock, spyOn, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
@@ -30,13 +31,15 @@ test.each([
     state,
     emit: () => undefined,
     memoryPath: "/run/dns",
+    serversPath: "/state/dns",
     document: () => document,
   });
   for (const response of responses) {
     responds = response === "+";
     await watch.round();
+    await host.clock.sleep(15_000);
   }
-  expect(watch.healthProblems()).toHaveLength(problems);
+  expect(asChecks(watch.healthProblems())).toHaveLength(problems);
   expect<unknown>(state.events.last().map(({ severity }) => severity)).toEqual(events);
 });
 
@@ -46,16 +49,18 @@ test.each([
   ["a silent DNS server and a CoreDNS pod", "nameserver 192.0.2.1\n", "kube-system_coredns-5d7b-x2k4_1", 0],
 ])("a node with %s reports whether CoreDNS can start", async (_, servers, pod, problems) => {
   const files = { "/run/systemd/resolve/resolv.conf": servers, [`/var/log/pods/${pod}/main/0.log`]: "" };
+  const host = { ...fakeHost({ files }), probeDns: async () => false };
   const watch = createDnsWatcher({
-    host: { ...fakeHost({ files }), probeDns: async () => false },
+    host,
     state: createInMemoryState(),
     emit: () => undefined,
     memoryPath: "/run/dns",
+    serversPath: "/state/dns",
     document: () => parseDocument("role: single\n", { nowMs: 0 }).document,
   });
-  for (let round = 0; round < 3; round += 1) await watch.round();
+  for (let round = 0; round < 3; round += 1) await watch.round().then(() => host.clock.sleep(15_000));
   const problem = { name: "dns", message: expect.stringMatching(/^CoreDNS cannot start.* set dns\.servers/) };
-  expect(watch.healthProblems()).toEqual(Array.from({ length: problems }, () => problem));
+  expect(asChecks(watch.healthProblems())).toEqual(Array.from({ length: problems }, () => problem));
 });
 
 function createDaemon() {

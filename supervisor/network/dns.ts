@@ -1,4 +1,5 @@
 /** Reads and probes the DNS servers that systemd-resolved uses. */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { parseNameservers } from "../../provision/machine/facts.ts";
 
@@ -14,7 +15,11 @@ export async function findRespondingDnsServers(host: Host, servers: readonly str
   return servers.filter((_, at) => responds[at]);
 }
 
-export const describeDnsOutage = (servers: readonly string[]): string =>
+export const describeDnsOutage = (servers: readonly string[]): HealthProblem =>
   servers.length === 0
-    ? "no DNS server is configured; provide one by DHCP, or set dns.servers in the document"
-    : `no response from DNS server ${servers.join(" or ")}; check the router, or set dns.servers in the document`;
+    ? {
+        code: "dns-silent",
+        cause: "no DNS server is configured",
+        fix: "provide one by DHCP, or set dns.servers in the document",
+      }
+    : { code: "dns-silent", cause: `no response from DNS server ${servers.join(" or ")}` };

@@ -1,3 +1,4 @@
+import { formatCauseAndFix } from "../../api/checks/report.ts";
 import { beforeAll, describe, expect, test } from "bun:test";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { formatPrometheusMetrics } from "../server/metrics.ts";
@@ -12,7 +13,7 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { createStatusTestHost, createTestStatusService, markBootstrapped } from "../../test/support/status-fixture.ts";
 import { planCertificateWarnings, createCertificateWatcher } from "../watches/certificate-watch.ts";
 import { type CertificateExpiry, DAY_MS, needsAttention } from "./certificate-validity.ts";
-import { readCertificateExpiries, formatCertificateExpiries } from "./certificates.ts";
+import { readCertificateExpiries, describeCertificateExpiries } from "./certificates.ts";
 import { loadOrCreateServerIdentity } from "./server-identity.ts";
 
 const paths = nodePaths();
@@ -73,7 +74,7 @@ describe("certificate expiry", () => {
     const nowMs = CREATED_MS + 396 * DAY_MS;
     const { read } = await createNode(nowMs);
     const ended = (await read()).filter(({ notAfterMs }) => notAfterMs <= nowMs);
-    const messages = formatCertificateExpiries(ended, nowMs);
+    const messages = describeCertificateExpiries(ended, nowMs).map(formatCauseAndFix);
     expect(messages).toHaveLength(2);
     expect(messages[0]).toBe(
       "k0s admin, k0s server, etcd peer: expired on 2027-01-01; k0s renews it at startup: run `cctl restart NODE k0scontroller`",

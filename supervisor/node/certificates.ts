@@ -2,6 +2,7 @@
  * Reads the expiry date of every certificate that this node depends on. It uses only local files and makes no network
  * requests.
  */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import { parsePemCertificates } from "../../config/certificate.ts";
 import { readKubeletDirectory } from "../../k0s/kubelet-credentials.ts";
 import { K0S_DATA_DIR, kubeletCertificatePath } from "../../k0s/paths.ts";
@@ -78,26 +79,34 @@ const formatExpiryDate = ({ notAfterMs }: CertificateExpiry): string => new Date
  * Returns one message for each group of certificates with the same kind and expiry date, because k0s issues a dozen at
  * once.
  */
-export function formatCertificateExpiries(expiries: readonly CertificateExpiry[], nowMs: number): readonly string[] {
+export function describeCertificateExpiries(
+  expiries: readonly CertificateExpiry[],
+  nowMs: number,
+): readonly HealthProblem[] {
   const groups = new Map<string, CertificateExpiry[]>();
   for (const expiry of expiries) {
     const key = `${expiry.kind} ${formatExpiryDate(expiry)}`;
     groups.set(key, [...(groups.get(key) ?? []), expiry]);
   }
-  return [...groups.values()].flatMap((group) => {
+  return [...groups.values()].flatMap((group): readonly HealthProblem[] => {
     const [first] = group;
     if (first === undefined) return [];
     const days = daysUntilExpiry(first, nowMs);
     const names = group.map(({ name }) => name).join(", ");
+    const fix = CERTIFICATE_RENEWAL_HINTS[first.kind];
     if (isFromTheFuture(first, nowMs)) {
       const start = new Date(first.notBeforeMs).toISOString();
       return [
-        `${names}: not valid before ${start}; check the clock with \`cctl time NODE\`; ${CERTIFICATE_RENEWAL_HINTS[first.kind]}`,
+        {
+          code: "certificates-expiring",
+          cause: `${names}: not valid before ${start}`,
+          fix: `check the clock with \`cctl time NODE\`; ${fix}`,
+        },
       ];
     }
     const when =
       days < 0 ? `expired on ${formatExpiryDate(first)}` : `expires on ${formatExpiryDate(first)}, in ${days} days`;
-    return [`${names}: ${when}; ${CERTIFICATE_RENEWAL_HINTS[first.kind]}`];
+    return [{ code: "certificates-expiring", cause: `${names}: ${when}`, fix }];
   });
 }
 

@@ -1,9 +1,9 @@
 /** Reports why the clock of a node cannot be trusted. The script `guard-clock` makes that decision at boot. */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { formatIsoMinute } from "../../provision/first-boot/clock.ts";
 import { isClockVerified } from "../../provision/machine/read-clock.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import type { HealthProblem } from "./health-problem.ts";
 
 export const CLOCK_SUSPECT_PATH = "/run/corium/clock-suspect";
 /** `guard-clock` holds k0s back for this long once the network is up. */
@@ -11,7 +11,8 @@ export const SUSPECT_CLOCK_WAIT_MS = 120_000;
 const CLOCK_WAIT_UNIT = "corium-clock-wait.service";
 /** An NTP server may step the clock back by a few seconds. */
 const CLOCK_STEP_TOLERANCE_MS = 60_000;
-const FIX = "correct it with NTP, `cctl time set` or the s key on the console";
+/** A time before the last confirmed one cannot be confirmed. */
+const SET_BACK_FIX = "correct it with NTP, `cctl time set` or the s key on the console";
 
 interface ClockDependencies {
   readonly host: Host;
@@ -69,12 +70,11 @@ export async function findClockProblems(node: ClockDependencies): Promise<readon
   const { host } = node;
   const unit = await host.systemd.status(CLOCK_WAIT_UNIT);
   const isWaiting = unit.ok && unit.value.activeState === "activating";
+  const isSetBack = suspicion.kind === "set-back";
   const parts = [
-    suspicion.kind === "set-back"
-      ? `${suspicion.reason}: ${FIX}`
-      : `${suspicion.reason}; it reads ${formatIsoMinute(host.clock.nowMs())}: confirm or ${FIX}`,
+    isSetBack ? suspicion.reason : `${suspicion.reason}; it reads ${formatIsoMinute(host.clock.nowMs())}`,
     ...(isWaiting ? [`k0s waits for NTP, up to ${SUSPECT_CLOCK_WAIT_MS / 60_000} min after the network is up`] : []),
     ...(pausesRetention(suspicion) ? ["old backups are not deleted meanwhile"] : []),
   ];
-  return [{ name: "clock", message: parts.join("; ") }];
+  return [{ code: "clock-suspect", cause: parts.join("; "), fix: isSetBack ? SET_BACK_FIX : undefined }];
 }

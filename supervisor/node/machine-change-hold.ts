@@ -1,4 +1,5 @@
 /** Defines the messages for a node that holds back k0s because its disk was booted in a different machine. */
+import { CHECK_KINDS } from "../../api/checks/table.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 
 /** The system UUIDs of the machine that the disk last ran in and the machine it runs in now. */
@@ -10,8 +11,7 @@ export interface DiskMoveBetweenMachines {
 export const formatMovedDiskBlockReason = ({ recorded, found }: DiskMoveBetweenMachines): string =>
   `k0s and the overlay are blocked: this disk last ran in machine ${recorded} and is now in machine ${found}`;
 
-export const MOVED_OR_CLONED_DISK_HINT =
-  "run `cctl nodes confirm-hardware NODE` if the node was moved here and runs nowhere else; if this is a clone, run `cctl reset NODE --clone` to make it a new node; or press b on the console for either";
+export const MOVED_OR_CLONED_DISK_HINT = CHECK_KINDS["disk-moved"].fix;
 
 export const movedOrClonedDiskError = (change: DiskMoveBetweenMachines): AppError => ({
   code: "other-board",

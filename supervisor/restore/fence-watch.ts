@@ -2,6 +2,7 @@
  * On a restored node, this watch contacts the stale controllers so that they fence themselves. On a fenced controller,
  * it stops whatever still runs of the old cluster and reports the problem (docs/adr/0605-former-controllers.md).
  */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { Document } from "../../config/document.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -11,7 +12,6 @@ import { stopK0sController } from "./datastore/swap.ts";
 import { readRestoreRecord } from "../../state/restored.ts";
 import { type RestorePeerChecker, createRestorePeerChecker } from "./peer-check.ts";
 import { type FencingDependencies, formatFenceReason, unfenceController, readControllerFenceFile } from "./fence.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
 import { type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 /** This interval is usually shorter than the time k0s needs from its start to a quorum. */
@@ -73,7 +73,7 @@ export function createRestoreFenceWatcher(ports: FenceWatchDependencies): FenceW
   return {
     ...loop,
     healthProblems: () =>
-      fenceReason === undefined ? [] : [{ name: "stood down", message: `${fenceReason}: ${formatRecoveryHint()}` }],
+      fenceReason === undefined ? [] : [{ code: "controller-fenced", cause: fenceReason, fix: formatRecoveryHint() }],
     async answer(request) {
       const response = await answer(request);
       if (response !== undefined && (await readControllerFenceFile(ports)) !== undefined) loop.wake();

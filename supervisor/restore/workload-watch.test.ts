@@ -1,3 +1,4 @@
+import { asChecks } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -107,7 +108,7 @@ function setUpRestoredCluster(notRunning: readonly string[] = [], record?: Resto
 
 test("keeps the node degraded until the workloads have run for ten seconds, and ignores later failures", async () => {
   const { lists, watch, after, events } = setUpRestoredCluster();
-  expect(watch.healthProblems()).toMatchObject([{ name: "restore" }]);
+  expect(asChecks(watch.healthProblems())).toMatchObject([{ name: "restore" }]);
   expect([(await after(0)).state, (await after(9)).state, (await after(1)).state]).toEqual([
     "waiting",
     "waiting",
@@ -115,7 +116,7 @@ test("keeps the node degraded until the workloads have run for ten seconds, and 
   ]);
   lists["pods"] = [];
   await after(3600);
-  expect([watch.healthProblems(), events()]).toEqual([[], ["restore-finished"]]);
+  expect([asChecks(watch.healthProblems()), events()]).toEqual([[], ["restore-finished"]]);
 });
 
 test("is not finished until a write has succeeded, even if every workload runs", async () => {
@@ -142,11 +143,11 @@ test("reports a worker that is Ready only in the backup as missing, and suggests
     ],
   });
   for (const seconds of [1, 60]) expect((await after(seconds)).state).toBe("overdue");
-  expect(watch.healthProblems()[0]?.message).toContain("cctl restart 192.0.2.21 k0sworker");
-  expect(watch.healthProblems()[0]?.message).toContain("cctl join-token NODE ");
+  expect(asChecks(watch.healthProblems())[0]?.message).toContain("cctl restart 192.0.2.21 k0sworker");
+  expect(asChecks(watch.healthProblems())[0]?.message).toContain("cctl join-token NODE ");
   lists["leases"] = [lease("n1"), lease("w1")];
   for (const seconds of [0, 10]) await after(seconds);
-  expect([watch.healthProblems(), events()]).toEqual([[], ["restore-overdue", "restore-finished"]]);
+  expect([asChecks(watch.healthProblems()), events()]).toEqual([[], ["restore-overdue", "restore-finished"]]);
 });
 
 test.each([

@@ -2,6 +2,7 @@
  * After a restore, keeps the node degraded until the backup's Nodes and workloads are running again and a write has
  * succeeded, and reports what is missing.
  */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import { formatDefragCommand } from "../../api/messages/datastore.ts";
 import { formatRunningWorkload } from "../../api/messages/restored-workload.ts";
 import type { RestoreProgress } from "../../api/restore.ts";
@@ -22,7 +23,6 @@ import {
   readRestoreProgress,
   RESTORE_WORKLOAD_TIMEOUT_MS,
 } from "./progress.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
 import { recordWatcherEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 import { readLostDirectories } from "../volumes/missing.ts";
 
@@ -167,7 +167,7 @@ export function createRestoredWorkloadWatcher(
       const progress = readRestoreProgress(state.meta);
       return ["none", "finished"].includes(progress.state)
         ? []
-        : [{ name: "restore", message: formatProgress(progress) }];
+        : [{ code: "restore-unfinished", cause: formatProgress(progress) }];
     },
     ...createWatcher(ports, {
       poll,

@@ -1,4 +1,5 @@
 /** Lists the Prometheus metrics of the node's status. Unknown values are omitted. */
+import { listFaults } from "../../api/checks/faults.ts";
 import type { AutomaticAnswer } from "../../api/auto-upgrade.ts";
 import type { BackupStanding } from "../../api/backup.ts";
 import type { DatastoreAnswer } from "../../api/datastore.ts";
@@ -11,6 +12,30 @@ import { listSpaceGauges } from "../space/metrics.ts";
 import { listVolumeBackupGauges } from "../volume-backup/metrics.ts";
 
 export const METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
+
+/** Several faults can share a check's name, and Prometheus rejects a sample whose labels it has already seen. */
+function checkFamilies(node: NodeAnswer): readonly string[] {
+  const checks = [...Map.groupBy(node.health.checks, ({ name }) => name)];
+  const failures = listFaults(node).map(({ name, code = "", kind, summary, fix }) => ({
+    check: name,
+    code,
+    urgent: String(kind.isUrgent === true),
+    summary,
+    fix,
+  }));
+  return [
+    ...family(
+      "corium_check_ok",
+      "1 if the health check passes.",
+      checks.map(([check, results]) => [{ check }, bit(results.every(({ ok }) => ok))]),
+    ),
+    ...family(
+      "corium_check_failure",
+      "Always 1, for each failed health check, labeled with its code, summary and fix.",
+      [...new Map(failures.map((labels) => [JSON.stringify(labels), labels])).values()].map((labels) => [labels, 1]),
+    ),
+  ];
+}
 
 export function formatPrometheusMetrics(node: NodeAnswer): string {
   const { arrays, mounts, volumes = [] } = node.storage;
@@ -28,11 +53,7 @@ export function formatPrometheusMetrics(node: NodeAnswer): string {
     ]),
     ...family("corium_uptime_seconds", "Seconds since the machine booted.", [[{}, health.uptimeSeconds]]),
     ...family("corium_healthy", "1 if every health check passes.", [[{}, bit(health.verdict === "healthy")]]),
-    ...family(
-      "corium_check_ok",
-      "1 if the health check passes.",
-      health.checks.map(({ name, ok }) => [{ check: name }, bit(ok)]),
-    ),
+    ...checkFamilies(node),
     ...family("corium_config_state", "Always 1, labeled with the state of the node's configuration.", [
       [{ state: config.state }, 1],
     ]),

@@ -117,11 +117,11 @@ export function createDaemonServices(start: DaemonStart) {
     version,
     bootstrap,
     diskMove,
-    lost: watches.membership.lost,
     addons: watches.addons.addons,
     etcd: watches.etcd.health,
     datastore: watches.datastore.datastore,
     healthProblems: watches.healthProblems,
+    watchedChecks: watches.watchedChecks,
     collectors: createStatusCollectors(host, state, {
       hardware: createHardwareReader(),
       volumes,

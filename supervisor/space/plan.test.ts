@@ -1,3 +1,4 @@
+import { asChecks } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { GIB, createSpaceTestNode } from "../../test/support/space-fixture.ts";
@@ -42,7 +43,9 @@ test.each([
   const { disk, space } = createSpaceTestNode(options);
   Object.assign(disk, change);
   const problems = findSpaceProblems((await space.filesystems()) ?? [], undefined);
-  expect(problems.map(({ message }) => message.split(";")[0])).toEqual(expected === undefined ? [] : [expected]);
+  expect(asChecks(problems).map(({ message }) => message.split(";")[0])).toEqual(
+    expected === undefined ? [] : [expected],
+  );
 });
 
 test.each([
@@ -55,7 +58,7 @@ test.each([
   disk.availableBytes = availableBytes;
   const filesystems = (await space.filesystems()) ?? [];
   const texts = [
-    findSpaceProblems(filesystems, undefined)[0]?.message,
+    asChecks(findSpaceProblems(filesystems, undefined))[0]?.message,
     formatSpaceUsage({ filesystems, consumers: [], warnings: [] }, "n1", true),
   ];
   expect(texts.map((text) => text?.includes("set node.kubelet.eviction.disk to 1%"))).toEqual([isOffered, isOffered]);
@@ -64,7 +67,8 @@ test.each([
 test("suggests a restart against DiskPressure only once there is space", async () => {
   const { disk, space } = createSpaceTestNode();
   const kubernetes = { service: "k0sworker.service", nodePressure: ["DiskPressure"] };
-  const describe = async () => findSpaceProblems((await space.filesystems()) ?? [], kubernetes).at(-1)?.message;
+  const describe = async () =>
+    asChecks(findSpaceProblems((await space.filesystems()) ?? [], kubernetes)).at(-1)?.message;
   expect(await describe()).toContain("cctl restart NODE k0sworker");
   disk.availableBytes = GIB;
   expect(await describe()).toEndWith("`cctl disk usage NODE`");
@@ -79,18 +83,16 @@ test("status, the console and the metrics show a full disk, and an unreadable on
   expect(node.health.checks.find(({ ok }) => !ok)?.name).toBe("space /var");
   expect(formatPrometheusMetrics(node)).toContain('corium_mount_full{mount="/var"} 1');
   const lines = renderFullStatusLines({ version: "1", hostname: "n1", addresses: [], events: [], node });
-  expect(lines).toContainEqual(expect.stringContaining("problem: space /var: full; "));
+  expect(lines).toContainEqual(expect.stringContaining("problem: the disk for /var is full; "));
   fake.drop("/proc/self/mountinfo");
-  expect((await status.node()).health.checks).toContainEqual({
-    name: "space",
-    ok: false,
-    message: "could not be read",
-  });
+  expect((await status.node()).health.checks).toContainEqual(
+    expect.objectContaining({ name: "space", ok: false, message: "could not be read" }),
+  );
 });
 
 test.each([
-  [[], "datastore size: etcd is close to its quota, at which it refuses all writes"],
-  [["NOSPACE"], "datastore alarm: etcd has reached its quota and refuses all writes (alarm NOSPACE)"],
+  [[], "the cluster's database is almost full"],
+  [["NOSPACE"], "the cluster's database is full"],
 ])("the console shows a full etcd with the alarms %j, without its changing size", async (alarms, text) => {
   const { state } = createSpaceTestNode();
   markBootstrapped(state);

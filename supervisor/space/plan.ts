@@ -1,10 +1,12 @@
 /** Decides when a filesystem is low on space, how large the reserve is, and what the health checks say. */
+import { joinProblems } from "../../api/checks/report.ts";
+import { CHECK_KINDS } from "../../api/checks/table.ts";
+import type { HealthProblem } from "../../api/checks/model.ts";
 import { LOWER_EVICTION_HINT, canLowerEvictionThreshold } from "../../api/messages/space.ts";
-import { type FilesystemSpace, PRESSURE_CHECK_NAME, SPACE_CHECK_PREFIX } from "../../api/space.ts";
+import { type FilesystemSpace } from "../../api/space.ts";
 import type { K0sStanding } from "../../k0s/status.ts";
 import type { FilesystemStat } from "../../lib/core/ports.ts";
 import { formatSize } from "../../lib/core/size.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
 import { MEMORY_MOUNT_POINTS } from "./model.ts";
 
 const MIB = 1024 * 1024;
@@ -53,23 +55,30 @@ export const hasSpaceToSpare = (space: FilesystemSpace, moreBytes = 0): boolean 
   space.availableBytes - moreBytes >= space.warningBytes + percentOf(space.sizeBytes, RECOVERY_MARGIN_PERCENT) &&
   !isLowOnInodes(space, RECOVERY_MARGIN_PERCENT);
 
+const SHORTAGE_CODES = {
+  bytes: { full: "space-full", low: "space-low" },
+  inodes: { full: "inodes-exhausted", low: "inodes-low" },
+} as const;
+
 /** Describes a filesystem that is low or full, and the way out. */
-export function describeShortage(space: FilesystemSpace): string {
-  const { path, state, availableBytes, evictionBytes, reserve } = space;
+export function describeShortage(space: FilesystemSpace): HealthProblem {
+  const { path: subject, availableBytes, evictionBytes, reserve } = space;
   const isInodes = isOutOfInodes(space) || availableBytes >= space.warningBytes;
-  const nearly = state === "full" ? "" : "almost ";
-  const parts = [
-    isInodes
-      ? `${nearly}out of inodes, ${space.freeInodes} of ${space.inodes} free`
-      : `${nearly}full, ${formatSize(availableBytes)} of ${formatSize(space.sizeBytes)} free`,
-  ];
-  if (MEMORY_MOUNT_POINTS.includes(path)) return `${parts[0]}; it is in memory, and \`cctl reboot NODE\` clears it`;
-  if (!isInodes && evictionBytes !== undefined) parts.push(`pods are evicted below ${formatSize(evictionBytes)}`);
-  parts.push("see what uses it with `cctl disk usage NODE`");
-  if (state === "full" && !isInodes && (reserve?.heldBytes ?? 0) > 0)
-    parts.push("if Kubernetes refuses writes, run `cctl disk release-reserve NODE`");
-  if (canLowerEvictionThreshold(space)) parts.push(LOWER_EVICTION_HINT);
-  return parts.join("; ");
+  const isFull = space.state === "full";
+  const code = SHORTAGE_CODES[isInodes ? "inodes" : "bytes"][isFull ? "full" : "low"];
+  const nearly = isFull ? "" : "almost ";
+  const amount = isInodes
+    ? `${nearly}out of inodes, ${space.freeInodes} of ${space.inodes} free`
+    : `${nearly}full, ${formatSize(availableBytes)} of ${formatSize(space.sizeBytes)} free`;
+  if (MEMORY_MOUNT_POINTS.includes(subject))
+    return { code, subject, cause: amount, fix: "it is in memory, and `cctl reboot NODE` clears it" };
+  const eviction =
+    isInodes || evictionBytes === undefined ? "" : `; pods are evicted below ${formatSize(evictionBytes)}`;
+  const fixes = [CHECK_KINDS[code].fix];
+  if (isFull && !isInodes && (reserve?.heldBytes ?? 0) > 0)
+    fixes.push("if Kubernetes refuses writes, run `cctl disk release-reserve NODE`");
+  if (canLowerEvictionThreshold(space)) fixes.push(LOWER_EVICTION_HINT);
+  return { code, subject, cause: `${amount}${eviction}`, fix: fixes.join("; ") };
 }
 
 const PRESSURE_HINTS: Readonly<Record<string, string>> = {
@@ -78,8 +87,12 @@ const PRESSURE_HINTS: Readonly<Record<string, string>> = {
   PIDPressure: "a pod runs too many processes; see `kubectl get events -A --field-selector reason=Evicted`",
 };
 
-export const describePressure = (condition: string): string =>
-  `the kubelet reports ${condition}, so it evicts pods and refuses new ones; ${PRESSURE_HINTS[condition]}`;
+export const describePressure = (condition: string): HealthProblem => ({
+  code: "node-pressure",
+  subject: condition,
+  cause: `the kubelet reports ${condition}, so it evicts pods and refuses new ones`,
+  fix: PRESSURE_HINTS[condition],
+});
 
 export function findSpaceProblems(
   filesystems: readonly FilesystemSpace[],
@@ -91,13 +104,12 @@ export function findSpaceProblems(
     ofKubelet.every(({ state, availableBytes, evictionBytes = 0 }) => state === "ok" && availableBytes > evictionBytes);
   const pressure = (kubernetes?.nodePressure ?? []).map((condition) =>
     condition === "DiskPressure" && hasSpace
-      ? `the kubelet still reports DiskPressure and refuses new pods; that ends five minutes after space was freed, or with \`cctl restart NODE ${kubernetes?.service}\``
+      ? {
+          ...describePressure(condition),
+          cause: "the kubelet still reports DiskPressure and refuses new pods",
+          fix: `that ends five minutes after space was freed, or with \`cctl restart NODE ${kubernetes?.service}\``,
+        }
       : describePressure(condition),
   );
-  return [
-    ...filesystems
-      .filter(({ state }) => state !== "ok")
-      .map((space) => ({ name: `${SPACE_CHECK_PREFIX}${space.path}`, message: describeShortage(space) })),
-    ...(pressure.length === 0 ? [] : [{ name: PRESSURE_CHECK_NAME, message: pressure.join("; ") }]),
-  ];
+  return [...filesystems.filter(({ state }) => state !== "ok").map(describeShortage), ...joinProblems(pressure)];
 }

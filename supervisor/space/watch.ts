@@ -1,4 +1,5 @@
 /** Reports filesystems that fill up and the kubelet's pressure conditions as events, and keeps the datastore's reserve. */
+import { formatCauseAndFix } from "../../api/checks/report.ts";
 import type { FilesystemSpace } from "../../api/space.ts";
 import type { Document } from "../../config/document.ts";
 import { formatSize } from "../../lib/core/size.ts";
@@ -45,7 +46,7 @@ export function createSpaceWatcher(watch: SpaceWatchDependencies): SpaceWatcher 
     const isNews = now === "ok" ? hasSpaceToSpare(space) : before !== "full";
     if (now === before || !isNews) return;
     if (now === "ok") record("info", `${path} has enough space again, ${formatSize(space.availableBytes)} free`);
-    else record(now === "full" ? "error" : "warning", `${path} is ${describeShortage(space)}`);
+    else record(now === "full" ? "error" : "warning", `${path} is ${formatCauseAndFix(describeShortage(space))}`);
     memory.value = { ...memory.value, states: { ...memory.value.states, [path]: now } };
   }
 
@@ -77,7 +78,8 @@ export function createSpaceWatcher(watch: SpaceWatchDependencies): SpaceWatcher 
   return {
     reportPressure(conditions) {
       const { pressure: before = [] } = memory.value;
-      for (const each of conditions) if (!before.includes(each)) record("warning", describePressure(each), "pressure");
+      for (const each of conditions)
+        if (!before.includes(each)) record("warning", formatCauseAndFix(describePressure(each)), "pressure");
       for (const each of before)
         if (!conditions.includes(each)) record("info", `the kubelet no longer reports ${each}`, "pressure");
       if (before.length + conditions.length > 0) memory.value = { ...memory.value, pressure: conditions };

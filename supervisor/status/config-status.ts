@@ -177,7 +177,7 @@ export function createConfigStatusReader(
     return {
       state: found,
       reasons: [...pendingReasons, ...driftedReasons],
-      ...(facts.outage && { outage: facts.outage.message }),
+      ...(facts.outage && { outage: facts.outage.cause }),
     };
   };
 }

@@ -1,23 +1,21 @@
 /** Derives a health check for each part of the node, and an overall verdict, from facts that are already collected. */
-import type { NodeAnswer } from "../../api/wire.ts";
-import { describeFirewallDrift } from "../../apply/drift.ts";
-import { MOVE_NODE_HINT } from "../../k0s/address-wait.ts";
-import { formatArrayStartHint } from "../../raid/start.ts";
-import { describeEncryptionProblems } from "../encryption/problems.ts";
+import { findArrayProblem } from "../../api/checks/arrays.ts";
+import type { CheckIdentity, HealthCheck, HealthProblem } from "../../api/checks/model.ts";
 import {
-  formatMovedDiskBlockReason,
-  type DiskMoveBetweenMachines,
-  MOVED_OR_CLONED_DISK_HINT,
-} from "../node/machine-change-hold.ts";
-import type { BootstrapStatus } from "../node/bootstrap-status.ts";
-import { formatRaidMemberCount } from "../../raid/report.ts";
-import { DATASTORE_ALARM_CHECK_NAME } from "../../api/messages/datastore.ts";
-import { CLUSTER_SPLIT_CHECK_NAME, ETCD_QUORUM_CHECK_NAME } from "../../api/messages/etcd-health.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
+  evaluateVerdict,
+  formatCheckName,
+  formatK0sUnit,
+  joinProblems,
+  toFailedCheck,
+  toPassedCheck,
+} from "../../api/checks/report.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
+import { findFirewallProblem } from "../../apply/drift.ts";
 import type { NetworkOutage } from "../../provision/network/outage.ts";
+import { findEncryptionProblems } from "../encryption/problems.ts";
+import type { BootstrapStatus } from "../node/bootstrap-status.ts";
+import { type DiskMoveBetweenMachines, formatMovedDiskBlockReason } from "../node/machine-change-hold.ts";
 import { findSpaceProblems } from "../space/plan.ts";
-
-type Check = NodeAnswer["health"]["checks"][number];
 
 export interface NodeHealthInputs {
   readonly problems: readonly string[];
@@ -39,146 +37,111 @@ export interface NodeHealthInputs {
   /** Addresses that the node was bootstrapped with but no longer has. */
   readonly gone: readonly string[];
   readonly outage?: NetworkOutage | undefined;
-  /** Set if the node has lost its cluster membership. The text says since when and how to recover. */
-  readonly lost: string | undefined;
-  /** One message for each certificate that has expired or will soon. */
-  readonly ended: readonly string[];
-  /** Problems reported by the cluster watches. */
+  /** The faults that the watches and the other parts of the status have found. */
   readonly healthProblems: readonly HealthProblem[];
+  /** The checks of the watches that are listed even while they pass. */
+  readonly watchedChecks?: readonly CheckIdentity[] | undefined;
 }
 
-/** An array in one of these states is healthy or doing routine maintenance. */
-const WORKING_ARRAY_STATES = new Set(["healthy", "checking", "resyncing", "reshaping"]);
-const FAILED_ARRAY_STATES = new Set(["failed", "inactive", "missing"]);
+/** A check with a cause has failed, and one without has passed. */
+type CheckResult = CheckIdentity & Partial<Omit<HealthProblem, "cause">> & { readonly cause?: string | undefined };
 
-export function evaluateNodeHealthChecks(inputs: NodeHealthInputs): readonly Check[] {
-  const checks: Check[] = [
-    {
-      name: "state",
-      ok: inputs.problems.length === 0,
-      ...(inputs.problems.length === 0 ? {} : { message: inputs.problems.join("; ") }),
-    },
-  ];
-  if (inputs.diskMove !== undefined) {
-    checks.push({
-      name: "board",
-      ok: false,
-      message: `${formatMovedDiskBlockReason(inputs.diskMove)}; ${MOVED_OR_CLONED_DISK_HINT}`,
-    });
-  }
+const hasFailed = (result: CheckResult): result is HealthProblem => result.cause !== undefined;
+const toUnread = (subject: string): HealthProblem => ({ code: "unread", subject, cause: "could not be read" });
+
+export function evaluateNodeHealth(inputs: NodeHealthInputs): Pick<NodeAnswer["health"], "verdict" | "checks"> {
+  const { problems, diskMove, isInService, encryption } = inputs;
   // The hints for a node in service would mislead while it is held back: a clone must not be given the original's
   // address.
-  const isServing = inputs.isInService && inputs.diskMove === undefined;
-  if (inputs.bootstrap === "failed" && !inputs.isInService) {
-    checks.push({
-      name: "bootstrap",
-      ok: false,
-      message: "failed; see `cctl events` for the cause, then resume with `cctl retry`",
-    });
-  }
-  if (isServing) {
-    const { kubernetes } = inputs;
-    // A full disk comes first, because it causes many of the failures below.
-    for (const problem of findSpaceProblems(inputs.space ?? [], kubernetes)) checks.push({ ...problem, ok: false });
-    if (inputs.outage !== undefined) checks.push({ name: "network", ok: false, message: inputs.outage.message });
-    const isActive = kubernetes?.active === true;
-    const missingPrerequisites = [
-      ...inputs.gone,
-      ...inputs.overlay.filter(({ up }) => !up).map(({ name }) => `overlay ${name}`),
-    ];
-    const ended = kubernetes?.ended === undefined ? "" : `: it exited and is being restarted (${kubernetes.ended})`;
-    const held = kubernetes?.held === undefined ? undefined : `: startup is blocked: ${kubernetes.held}`;
-    const reason =
-      held ??
-      (missingPrerequisites.length === 0 ? ended : `: it cannot start without ${missingPrerequisites.join(" and ")}`);
-    checks.push({
-      name: "k0s",
-      ok: isActive,
-      ...(isActive
-        ? {}
-        : {
-            message:
-              kubernetes === undefined
-                ? "failed to query the k0s service"
-                : `${kubernetes.service} is not active${reason}`,
-          }),
-    });
-    const nodeMessage = kubernetes?.nodeMessage;
-    if (kubernetes?.nodeReady !== true && nodeMessage !== undefined) {
-      const summary = kubernetes?.nodeReady === false ? "not ready" : "readiness unknown";
-      const isStarting = kubernetes?.nodeStarting === true;
-      checks.push({
-        name: "node",
-        ok: false,
-        message: `${isStarting ? "starting for the first time" : summary}: ${nodeMessage}`,
-      });
-    }
-  }
-  for (const name of inputs.unread) checks.push({ name, ok: false, message: "could not be read" });
-  for (const array of inputs.arrays) {
-    const isFine = WORKING_ARRAY_STATES.has(array.state);
-    const advice = array.awaitsStart === undefined ? "" : `; ${formatArrayStartHint(array.name, array.awaitsStart)}`;
-    const message = `${array.state}, ${formatRaidMemberCount(array)}${advice}`;
-    checks.push({ name: `array ${array.name}`, ok: isFine, ...(isFine ? {} : { message }) });
-  }
-  if (inputs.encryption !== undefined) {
-    const message = describeEncryptionProblems(inputs.encryption).join("; ");
-    checks.push({ name: "encryption", ok: message === "", ...(message !== "" && { message }) });
-  }
-  if (!isServing) return checks;
-  if (inputs.gone.length > 0 && inputs.outage?.isCertain !== true) {
-    const message = `this node was bootstrapped with ${inputs.gone.join(", ")}, which is no longer assigned to it, so k0s cannot start; restore the address (a static address or a DHCP reservation), or ${MOVE_NODE_HINT}`;
-    checks.push({ name: "address", ok: false, message });
-  }
-  if (inputs.lost !== undefined) checks.push({ name: "cluster", ok: false, message: inputs.lost });
-  if (inputs.ended.length > 0) checks.push({ name: "certificates", ok: false, message: inputs.ended.join("; ") });
-  for (const { name, message } of inputs.healthProblems) checks.push({ name, ok: false, message });
-  for (const { name, state } of inputs.volumes) {
-    const isOpen = state === "open";
-    const message =
-      state === "locked"
-        ? `locked; unlock it with \`cctl luks unlock NODE ${name}\``
-        : "the underlying device is missing";
-    checks.push({ name: `volume ${name}`, ok: isOpen, ...(isOpen ? {} : { message }) });
-  }
-  for (const { path, mounted } of inputs.mounts) {
-    checks.push({ name: `mount ${path}`, ok: mounted, ...(mounted ? {} : { message: "not mounted" }) });
-  }
-  for (const { name, up } of inputs.overlay) {
-    checks.push({ name: `overlay ${name}`, ok: up, ...(up ? {} : { message: "down" }) });
-  }
-  if (inputs.firewall !== undefined) {
-    const problem = inputs.firewall.state === "unknown" ? "could not be read" : describeFirewallDrift(inputs.firewall);
-    checks.push({ name: "firewall", ok: problem === undefined, ...(problem && { message: problem }) });
-  }
-  for (const { name, problem } of inputs.addons) {
-    checks.push({ name: `add-on ${name}`, ok: problem === undefined, ...(problem && { message: problem }) });
-  }
-  if (inputs.ha?.state !== undefined) {
-    const problem = describeVipProblem(inputs.ha);
-    checks.push({ name: "virtual address", ok: problem === undefined, ...(problem && { message: problem }) });
-  }
-  return checks;
-}
-
-function describeVipProblem({ vip, holder, others = [], state }: NonNullable<NodeAnswer["ha"]>): string | undefined {
-  if (state === "unheld") return `no controller responds on ${vip}`;
-  if (state !== "contested") return undefined;
-  return `${vip} is held by more than one machine: ${[...(holder === true ? ["this node"] : []), ...others].join(" and ")}`;
-}
-
-export function overallHealthVerdict(checks: readonly Check[]): NodeAnswer["health"]["verdict"] {
-  const failed = checks.filter(({ ok }) => !ok);
-  if (failed.length === 0) return "healthy";
-  const isCritical = failed.some(
-    ({ name, message }) =>
-      ["k0s", "state", "board", ETCD_QUORUM_CHECK_NAME, CLUSTER_SPLIT_CHECK_NAME].includes(name) ||
-      name === DATASTORE_ALARM_CHECK_NAME ||
-      FAILED_ARRAY_STATES.has(message?.split(",")[0] ?? ""),
+  const isServing = isInService && diskMove === undefined;
+  const results: CheckResult[] = [{ code: "state-unusable", cause: problems.join("; ") || undefined }];
+  if (diskMove !== undefined) results.push({ code: "disk-moved", cause: formatMovedDiskBlockReason(diskMove) });
+  if (inputs.bootstrap === "failed" && !isInService) results.push({ code: "bootstrap-failed", cause: "failed" });
+  if (isServing) results.push(...checkKubernetes(inputs));
+  results.push(...inputs.unread.map(toUnread));
+  for (const array of inputs.arrays)
+    results.push(findArrayProblem(array) ?? { code: "array-degraded", subject: array.name });
+  if (encryption !== undefined)
+    results.push(joinProblems(findEncryptionProblems(encryption))[0] ?? { code: "encryption-incomplete" });
+  if (isServing) results.push(...checkServices(inputs));
+  const failed = results.filter(hasFailed);
+  const failedNames = new Set(failed.map(formatCheckName));
+  const passed = isServing
+    ? (inputs.watchedChecks ?? []).filter((each) => !failedNames.has(formatCheckName(each)))
+    : [];
+  const checks: readonly HealthCheck[] = [...results, ...passed].map((each) =>
+    hasFailed(each) ? toFailedCheck(each) : toPassedCheck(each),
   );
-  return isCritical ? "unhealthy" : "degraded";
+  return { verdict: evaluateVerdict(failed), checks };
+}
+
+function checkKubernetes(inputs: NodeHealthInputs): readonly CheckResult[] {
+  const { kubernetes, outage } = inputs;
+  return [
+    ...findSpaceProblems(inputs.space ?? [], kubernetes),
+    ...(outage === undefined ? [] : [outage]),
+    { subject: formatK0sUnit(kubernetes), ...checkK0sService(inputs) },
+    ...findNodeProblems(kubernetes),
+  ];
+}
+
+function checkK0sService({ kubernetes, gone, overlay }: NodeHealthInputs): CheckResult {
+  if (kubernetes === undefined)
+    return { code: "k0s-stopped", cause: "failed to query the k0s service", fix: "see `cctl logs NODE` for the cause" };
+  const { active, service, held, ended } = kubernetes;
+  if (active) return { code: "k0s-stopped" };
+  const stopped = `${service} is not active`;
+  const missing = [...gone, ...overlay.filter(({ up }) => !up).map(({ name }) => `overlay ${name}`)];
+  if (held !== undefined) return { code: "k0s-blocked", cause: `${stopped}: startup is blocked: ${held}` };
+  if (missing.length > 0)
+    return { code: "k0s-blocked", cause: `${stopped}: it cannot start without ${missing.join(" and ")}` };
+  if (ended === undefined) return { code: "k0s-stopped", cause: stopped };
+  return { code: "k0s-restarting", cause: `${stopped}: it exited and is being restarted (${ended})` };
+}
+
+function findNodeProblems(kubernetes: NodeAnswer["kubernetes"]): readonly HealthProblem[] {
+  const { nodeReady, nodeStarting, nodeMessage } = kubernetes ?? {};
+  if (nodeReady === true || nodeMessage === undefined) return [];
+  const [code, state] =
+    nodeStarting === true
+      ? (["node-starting", "starting for the first time"] as const)
+      : nodeReady === false
+        ? (["node-not-ready", "not ready"] as const)
+        : (["node-readiness-unknown", "readiness unknown"] as const);
+  return [{ code, subject: formatK0sUnit(kubernetes), cause: `${state}: ${nodeMessage}` }];
+}
+
+function checkServices(inputs: NodeHealthInputs): readonly CheckResult[] {
+  const { gone, outage, firewall, ha } = inputs;
+  const results: CheckResult[] = [];
+  if (gone.length > 0 && outage?.isCertain !== true) {
+    const cause = `this node was bootstrapped with ${gone.join(", ")}, which is no longer assigned to it, so k0s cannot start`;
+    results.push({ code: "address-lost", cause });
+  }
+  results.push(...inputs.healthProblems);
+  for (const { name: subject, state } of inputs.volumes) {
+    if (state === "open") results.push({ code: "volume-locked", subject });
+    else if (state === "locked") results.push({ code: "volume-locked", subject, cause: "locked" });
+    else results.push({ code: "volume-device-missing", subject, cause: "the underlying device is missing" });
+  }
+  for (const { path, mounted } of inputs.mounts)
+    results.push({ code: "not-mounted", subject: path, cause: mounted ? undefined : "not mounted" });
+  for (const { name, up } of inputs.overlay)
+    results.push({ code: "overlay-down", subject: name, cause: up ? undefined : "down" });
+  if (firewall?.state === "unknown") results.push(toUnread("firewall"));
+  else if (firewall !== undefined) results.push(findFirewallProblem(firewall) ?? { code: "firewall-changed" });
+  for (const { name, problem } of inputs.addons) results.push({ code: "addon-failing", subject: name, cause: problem });
+  if (ha?.state !== undefined) results.push(checkVip(ha));
+  return results;
+}
+
+function checkVip({ vip, holder, others = [], state }: NonNullable<NodeAnswer["ha"]>): CheckResult {
+  if (state === "unheld") return { code: "vip-unheld", cause: `no controller responds on ${vip}` };
+  if (state !== "contested") return { code: "vip-unheld" };
+  const holders = [...(holder === true ? ["this node"] : []), ...others].join(" and ");
+  return { code: "vip-contested", cause: `${vip} is held by more than one machine: ${holders}` };
 }
 
 /** Returns a message for each failed check. */
-export const describeFailedChecks = (checks: readonly Check[]): readonly string[] =>
+export const describeFailedChecks = (checks: readonly HealthCheck[]): readonly string[] =>
   checks.flatMap(({ name, ok, message }) => (ok ? [] : [message === undefined ? name : `${name}: ${message}`]));

@@ -5,7 +5,7 @@ import { createInMemoryState } from "../../state/open.ts";
 import type { FakeUnit } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
-import { evaluateNodeHealthChecks } from "./health.ts";
+import { evaluateNodeHealth } from "./health.ts";
 import { readKubernetesStatus } from "./kubernetes-status.ts";
 
 /** Returns the Kubernetes status and the health checks that fail because of it. */
@@ -21,17 +21,16 @@ async function inspect(unit: Partial<FakeUnit>, readiness?: NodeReadiness, files
 }
 
 function failedChecks(kubernetes: K0sStanding | undefined): readonly (string | undefined)[] {
-  const nothing = { problems: [], unread: [], arrays: [], mounts: [], volumes: [], overlay: [], gone: [], ended: [] };
+  const nothing = { problems: [], unread: [], arrays: [], mounts: [], volumes: [], overlay: [], gone: [] };
   const rest = {
     isInService: true,
     bootstrap: "done",
     ha: undefined,
     addons: [],
-    lost: undefined,
     healthProblems: [],
   } as const;
-  return evaluateNodeHealthChecks({ ...nothing, ...rest, kubernetes })
-    .filter(({ ok }) => !ok)
+  return evaluateNodeHealth({ ...nothing, ...rest, kubernetes })
+    .checks.filter(({ ok }) => !ok)
     .map(({ name, message }) => `${name}: ${message}`);
 }
 

@@ -39,7 +39,7 @@ export async function readKubernetesStatus(
   const holdReason = isActive
     ? undefined
     : ((await awaitStatusPart(readK0sBlockReason(host, paths), undefined)) ??
-      (awaited?.isCertain === true ? awaited.message : undefined));
+      (awaited?.isCertain === true ? awaited.cause : undefined));
   const version = reportedVersion ?? state.baseline.get()?.k0sVersion;
   if (version === undefined) return undefined;
   return {

@@ -1,4 +1,5 @@
 /** Describes a node that has lost its cluster membership. */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { NodeMembershipStatus } from "../../k0s/membership/parse.ts";
 
 /**
@@ -18,8 +19,13 @@ export const MEMBERSHIP_LOSS_MESSAGES: Readonly<Record<Exclude<NodeMembershipSta
   foreign: "the API server's certificate does not belong to the cluster that this node joined",
 };
 
-/** Formats a membership loss with its start time and recovery hint. Returns undefined if there is none. */
-export const formatMembershipLoss = ({ is, sinceMs, cure }: ClusterMembershipLoss): string | undefined =>
+export const findMembershipProblems = ({ is, sinceMs = 0, cure }: ClusterMembershipLoss): readonly HealthProblem[] =>
   is === undefined
-    ? undefined
-    : `${MEMBERSHIP_LOSS_MESSAGES[is]} (since ${new Date(sinceMs ?? 0).toISOString()}); ${cure ?? ""}`;
+    ? []
+    : [
+        {
+          code: "membership-lost",
+          cause: `${MEMBERSHIP_LOSS_MESSAGES[is]} (since ${new Date(sinceMs).toISOString()})`,
+          fix: cure,
+        },
+      ];

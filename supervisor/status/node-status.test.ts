@@ -1,3 +1,4 @@
+import { findMembershipProblems } from "./membership-status.ts";
 import { describe, expect, test } from "bun:test";
 
 import { realRandom } from "../../lib/host/random.ts";
@@ -275,8 +276,8 @@ test("expired certificates make a node in service degraded", async () => {
 test("a node that has lost its cluster membership is degraded, with a recovery hint", async () => {
   const state = createInMemoryState();
   markBootstrapped(state);
-  const lost = () => ({ is: "deleted", sinceMs: 0, cure: "restart it" }) as const;
-  const { health } = await createTestStatusService(state, { lost }).node();
+  const healthProblems = () => findMembershipProblems({ is: "deleted", sinceMs: 0, cure: "restart it" });
+  const { health } = await createTestStatusService(state, { healthProblems }).node();
   expect(health.verdict).toBe("degraded");
   expect(health.checks.find(({ name }) => name === "cluster")?.message).toBe(
     "this node is no longer in the cluster: its Node object was deleted (since 1970-01-01T00:00:00.000Z); restart it",

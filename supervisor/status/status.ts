@@ -2,6 +2,8 @@
  * Collects the node's status on request. Each part is collected independently, so that one that hangs does not hide the
  * others.
  */
+import type { HealthSource } from "../node/check-watch.ts";
+import { joinProblems } from "../../api/checks/report.ts";
 import type { HealthAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { createLastValueCache } from "../../lib/core/memoize.ts";
@@ -16,7 +18,7 @@ import { readIdentityStatus } from "./identity.ts";
 import { readSetupStatus } from "./setup.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { needsAttention } from "../node/certificate-validity.ts";
-import { toCertificateStatus, readCertificateExpiries, formatCertificateExpiries } from "../node/certificates.ts";
+import { toCertificateStatus, readCertificateExpiries, describeCertificateExpiries } from "../node/certificates.ts";
 import { readAutoUpgradeStatus } from "./auto-upgrade-status.ts";
 import { createPendingDocumentReader } from "./pending-document.ts";
 import { readClusterSettingsDigest } from "./cluster-digest.ts";
@@ -29,9 +31,8 @@ import type { SystemEncryptionService } from "../encryption/service.ts";
 import { findFailingDisks } from "../disk-health/report.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import { findClockProblems } from "../node/clock-problem.ts";
-import { describeFailedChecks, evaluateNodeHealthChecks, overallHealthVerdict } from "./health.ts";
+import { describeFailedChecks, evaluateNodeHealth } from "./health.ts";
 import { findInactiveVolumeGroups } from "./volume-groups.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
 import { readCniHandoverStatus } from "./handover-status.ts";
 import {
   awaitingConfirmationStatus,
@@ -41,7 +42,6 @@ import {
   summarizeOperation,
 } from "./fields.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
-import { type ClusterMembershipLoss, formatMembershipLoss } from "./membership-status.ts";
 import type { NetworkOutageReader } from "../node/network-outage.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
 import { readKubernetesStatus } from "./kubernetes-status.ts";
@@ -79,7 +79,7 @@ export interface StatusCollectors {
   hardware(): Promise<NodeAnswer["machine"]>;
 }
 
-export interface NodeStatusDependencies {
+export interface NodeStatusDependencies extends Partial<HealthSource> {
   readonly host: Host;
   readonly paths: NodePaths;
   readonly state: NodeStateStore;
@@ -93,15 +93,11 @@ export interface NodeStatusDependencies {
   readonly upgrades?: Pick<UpgradeService, "status"> | undefined;
   readonly bootloader?: { readonly status: () => NodeAnswer["bootloader"] } | undefined;
   readonly encryption?: Pick<SystemEncryptionService, "status"> | undefined;
-  /** Returns the loss of cluster membership that the membership watch has detected, if any. */
-  readonly lost?: () => ClusterMembershipLoss;
   /** Returns the state of the cluster's add-ons from the add-on watch. */
   readonly addons?: () => NodeAnswer["addons"];
   /** Returns the etcd members from the etcd watch. */
   readonly etcd?: () => NodeAnswer["etcd"];
   readonly datastore?: () => NodeAnswer["datastore"];
-  /** Returns the other cluster problems that watches have detected. */
-  readonly healthProblems?: () => readonly HealthProblem[];
 }
 
 export interface NodeStatusService {
@@ -249,7 +245,8 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const overlayAddresses = overlay.flatMap((each) => each.addresses.map((cidr) => cidr.split("/")[0] ?? ""));
     const etcd = input.etcd?.();
     const datastore = input.datastore?.();
-    const checks = evaluateNodeHealthChecks({
+    const expiring = certificateExpiries.filter((end) => needsAttention(end, nowMs));
+    const health = evaluateNodeHealth({
       problems: [...problems(), ...(await findInterruptedReset()), ...(await findStateDiskSpaceProblems(host, paths))],
       diskMove: input.diskMove,
       isInService: isInService(),
@@ -266,20 +263,17 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       ha,
       addons,
       outage,
-      lost: formatMembershipLoss(input.lost?.() ?? {}),
+      watchedChecks: input.watchedChecks?.(),
       healthProblems: [
+        ...joinProblems(describeCertificateExpiries(expiring, nowMs)),
         ...(input.healthProblems?.() ?? []),
         ...(await findInactiveVolumeGroups(host, document)),
         ...findFailingDisks(care?.disks ?? []),
-        ...(backup?.problem === undefined ? [] : [{ name: "backup", message: backup.problem }]),
+        ...(backup?.problems ?? []),
         ...findVolumeBackupProblems(volumeBackup),
         ...findMissingVolumeProblems(volumeBackup?.missing),
         ...(await findClockProblems({ host, state })),
       ],
-      ended: formatCertificateExpiries(
-        certificateExpiries.filter((end) => needsAttention(end, nowMs)),
-        nowMs,
-      ),
       gone:
         addresses === undefined
           ? []
@@ -311,7 +305,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       ...(kubernetes === undefined ? {} : { kubernetes }),
       ...(etcd && { etcd }),
       ...(datastore && { datastore }),
-      health: { verdict: overallHealthVerdict(checks), uptimeSeconds: machine.uptimeSeconds, checks },
+      health: { verdict: health.verdict, uptimeSeconds: machine.uptimeSeconds, checks: health.checks },
       management: {
         ...(claim === undefined ? {} : { claimedBy: claim.fingerprint }),
         ...(claim?.by === "insecure" ? { unauthenticated: true } : {}),
@@ -330,7 +324,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       ...(ha === undefined ? {} : { ha }),
       ...(handover === undefined ? {} : { handover }),
       ...(addons.length === 0 ? {} : { addons }),
-      ...(backup && { backup }),
+      ...(backup && { backup: backup.standing }),
       ...(volumeBackup && { volumeBackup }),
       config: {
         state: config.state,

@@ -1,6 +1,6 @@
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { Document } from "../../config/document.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
 
 /** corium-lvm.service creates a file here for each group that it has activated. */
 const ACTIVATED_DIRECTORY = "/run/corium-lvm";
@@ -15,8 +15,5 @@ export async function findInactiveVolumeGroups(
   const activated = await files.list(ACTIVATED_DIRECTORY);
   return wanted
     .filter((name) => !activated.ok || !activated.value.includes(name))
-    .map((name) => ({
-      name: `volume group ${name}`,
-      message: "not activated; for the reason, run `cctl logs NODE --unit corium-lvm`",
-    }));
+    .map((subject) => ({ code: "volume-group-inactive", subject, cause: "not activated" }));
 }

@@ -1,4 +1,5 @@
 /** Reports the node's volumes and their last good copies, without contacting the destination. */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { VolumeBackupStatus } from "../../api/volume-backup.ts";
 import { usableAgeRecipients } from "../../config/age-key.ts";
 import type { Document } from "../../config/document.ts";
@@ -77,9 +78,7 @@ export function createVolumeBackupStatusReader(
 }
 
 /** Volumes that the document does not back up are no health problem. */
-export const findVolumeBackupProblems = (
-  status: VolumeBackupStatus | null | undefined,
-): readonly { readonly name: string; readonly message: string }[] =>
+export const findVolumeBackupProblems = (status: VolumeBackupStatus | null | undefined): readonly HealthProblem[] =>
   status?.schedule === undefined || status.problem === undefined
     ? []
-    : [{ name: "volume-backup", message: status.problem }];
+    : [{ code: "volume-backup-failed", cause: status.problem }];

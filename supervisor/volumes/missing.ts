@@ -1,9 +1,9 @@
 /** Reports the claims that are bound to this node but have no directory on it. */
-import { MISSING_VOLUMES_CHECK_NAME, type MissingVolume } from "../../api/volume-backup.ts";
+import type { HealthProblem } from "../../api/checks/model.ts";
+import { type MissingVolume } from "../../api/volume-backup.ts";
 import type { Document } from "../../config/document.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
 
 /** The watch keeps its findings here, so that a status needs no request to Kubernetes. */
 export const MISSING_VOLUMES_PATH = "/run/corium/missing-volumes.json";
@@ -48,5 +48,5 @@ export function findMissingVolumeProblems(missing: readonly MissingVolume[] = []
     ...missing.slice(0, MAX_IN_HEALTH_CHECK).map(({ problem }) => problem),
     ...(more > 0 ? [`\`cctl volume list NODE\` shows ${more} more`] : []),
   ];
-  return [{ name: MISSING_VOLUMES_CHECK_NAME, message: parts.join("; ") }];
+  return [{ code: "claim-directory-missing", cause: parts.join("; ") }];
 }

@@ -1,4 +1,5 @@
 /** Wires up all of the daemon's watches: their dependencies, their memory files, and where each one runs. */
+import type { HealthSource } from "../node/check-watch.ts";
 import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
 import { createGrantStore } from "../../k0s/access/grant-store.ts";
@@ -124,10 +125,8 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       onChange: config.wake,
     }),
     dns: createDnsWatcher({
-      host,
-      state,
-      emit,
-      memoryPath: `${paths.stateDir}/dns-servers.json`,
+      ...ports("dns.json"),
+      serversPath: `${paths.stateDir}/dns-servers.json`,
       document: () => (readRehearsalRecord(state.meta) ? undefined : inServiceDocument()),
     }),
     clock: createClockWatcher(ports("clock.json")),
@@ -178,12 +177,16 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     }),
   };
 
+  const healthSources: readonly HealthSource[] = Object.values(ownMachineWatches).filter(
+    (each) => "healthProblems" in each,
+  );
+
   return {
     ...ownMachineWatches,
     arrays,
     unlockRecord,
-    healthProblems: () =>
-      Object.values(ownMachineWatches).flatMap((each) => ("healthProblems" in each ? each.healthProblems() : [])),
+    healthProblems: () => healthSources.flatMap((each) => each.healthProblems()),
+    watchedChecks: () => healthSources.flatMap((each) => each.watchedChecks?.() ?? []),
     /** Wakes the watches that an operation may have affected. Call it when an operation ends. */
     wake: (): void =>
       [

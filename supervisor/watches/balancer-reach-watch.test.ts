@@ -1,3 +1,4 @@
+import { asChecks } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { stringify } from "yaml";
 import captured from "../../k0s/testdata/worker-config.json";
@@ -54,9 +55,9 @@ test("reports a balancer that reaches no controller for a minute, once, and its 
   await after(0);
   cluster.responding = [];
   for (const seconds of [0, 50]) await after(seconds);
-  expect([watch.healthProblems(), events()]).toEqual([[], []]);
+  expect([asChecks(watch.healthProblems()), events()]).toEqual([[], []]);
   for (const seconds of [10, 10]) await after(seconds);
-  expect(watch.healthProblems()).toEqual([
+  expect(asChecks(watch.healthProblems())).toEqual([
     {
       name: "load balancer",
       message: expect.stringContaining("cannot reach any controller at 10.77.0.22:6443, 10.77.0.23:6443"),
@@ -64,7 +65,7 @@ test("reports a balancer that reaches no controller for a minute, once, and its 
   ]);
   cluster.responding = [BALANCER];
   await after(5);
-  expect([watch.healthProblems(), events(), restarts()]).toEqual([[], ["error", "info"], 0]);
+  expect([asChecks(watch.healthProblems()), events(), restarts()]).toEqual([[], ["error", "info"], 0]);
 });
 
 test("restarts k0s once, when the cluster publishes a new controller that responds", async () => {

@@ -3,48 +3,37 @@
  * so it is stranded when all controllers it knows are gone, as after a restore onto a new machine. On startup k0s also
  * queries the cluster's endpoint, so the watch restarts k0s once the endpoint lists a new controller that responds.
  */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import { probeNodeLocalLb, readNodeLocalLbBackends, fetchControllerEndpoints } from "../../k0s/balancer.ts";
 import type { K0sUnitName } from "../../k0s/paths.ts";
 import { k0sServiceName } from "../../k0s/service/control.ts";
 import { isEndpointResponding } from "../../provision/first-boot/probe-network.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
-import {
-  createWatcherStateStore,
-  recordWatcherEvents,
-  type Watcher,
-  createWatcher,
-  type WatcherDependencies,
-} from "../node/watch-loop.ts";
+import { type CheckWatcher, createCheckWatcher } from "../node/check-watch.ts";
+import { createWatcherStateStore, recordWatcherEvents, type WatcherDependencies } from "../node/watch-loop.ts";
 
 export interface BalancerReachabilityDependencies extends WatcherDependencies<"baseline" | "operations"> {
   /** Returns undefined unless the node is in service with a kubelet. */
   readonly node: () => { readonly unit: K0sUnitName } | undefined;
 }
 
-export interface BalancerReachabilityWatcher extends Watcher {
-  readonly healthProblems: () => readonly HealthProblem[];
+export interface BalancerReachabilityWatcher extends CheckWatcher {
   /** Probes the balancer now, and wakes the watch if that fails. */
   readonly isDown: () => Promise<boolean>;
 }
 
-interface Memory {
-  /** The problem that was reported. */
-  readonly message?: string;
-  /** The controllers for which k0s was restarted, so that a restart that did not help is not repeated. */
-  readonly restartedFor?: string;
-}
-
 const POLL_MS = 30_000;
 const FAILING_POLL_MS = 5_000;
-/** The balancer is a pod, which needs some time after k0s has started. */
-const GRACE_MS = 60_000;
 
 export function createBalancerReachabilityWatcher(
   watch: BalancerReachabilityDependencies,
 ): BalancerReachabilityWatcher {
   const { host, state } = watch;
-  const memory = createWatcherStateStore<Memory>(watch, {});
-  let failingSinceMs: number | undefined;
+  /** Holds the controllers for which k0s was restarted, so that a restart that did not help is not repeated. */
+  const memory = createWatcherStateStore<{ readonly restartedFor?: string }>(
+    { host, memoryPath: `${watch.memoryPath}.restart` },
+    {},
+  );
+  let isReachable = false;
 
   async function restartIfStranded(unit: K0sUnitName, targets: readonly string[]): Promise<void> {
     const published = await fetchControllerEndpoints(host, state.baseline.get()?.k0sVersion ?? "");
@@ -53,7 +42,7 @@ export function createBalancerReachabilityWatcher(
     // Restored data lists the pre-restore controllers until the new leader rewrites it.
     const reachable = await Promise.all(published.map((each) => isEndpointResponding(host, each)));
     if (!reachable.includes(true) || state.operations.running() !== undefined) return;
-    memory.value = { ...memory.value, restartedFor };
+    memory.value = { restartedFor };
     await memory.save();
     const message = `restarting ${unit}: the node-local load balancer knows only ${targets.join(", ")}, but the controllers are now at ${restartedFor}`;
     recordWatcherEvents(watch, { kind: "balancer", severity: "warning", message });
@@ -61,49 +50,38 @@ export function createBalancerReachabilityWatcher(
     if (!restarted.ok) watch.emit(`failed to restart ${unit}: ${restarted.error.message}`);
   }
 
-  async function poll(): Promise<void> {
+  async function read(): Promise<readonly HealthProblem[]> {
     const unit = watch.node()?.unit;
     const probed = unit === undefined ? undefined : await probeNodeLocalLb(host);
-    if (unit === undefined || probed === undefined || probed.ok) {
-      if (probed?.ok === true && Object.keys(memory.value).length > 0) {
-        recordWatcherEvents(watch, {
-          kind: "balancer",
-          severity: "info",
-          message: "the node-local load balancer can reach a controller again",
-        });
-      }
-      // k0s has no balancer while it restarts, which proves nothing yet.
-      const { restartedFor } = memory.value;
-      memory.value = probed === undefined && restartedFor !== undefined ? { restartedFor } : {};
-      failingSinceMs = undefined;
-      return;
+    isReachable = probed?.ok === true;
+    // k0s has no balancer while it restarts, which does not show yet whether the restart has helped.
+    if (unit === undefined || probed === undefined) return [];
+    if (probed.ok) {
+      memory.value = {};
+      await memory.save();
+      return [];
     }
-    const nowMs = host.clock.monotonicMs();
-    failingSinceMs ??= nowMs;
     const targets = await readNodeLocalLbBackends(host);
-    if (memory.value.message === undefined && nowMs - failingSinceMs >= GRACE_MS) {
-      const known = targets.length === 0 ? "" : ` at ${targets.join(", ")}`;
-      const message = `the node-local load balancer cannot reach any controller${known} (${probed.error.message}); check the controllers and this node's nllb-* pod; \`cctl restart NODE ${unit}\` makes k0s reload the controller addresses`;
-      memory.value = { ...memory.value, message };
-      recordWatcherEvents(watch, { kind: "balancer", severity: "error", message });
-    }
     if (targets.length > 0) await restartIfStranded(unit, targets);
+    const known = targets.length === 0 ? "" : ` at ${targets.join(", ")}`;
+    const cause = `the node-local load balancer cannot reach any controller${known} (${probed.error.message})`;
+    return [{ code: "balancer-stranded", subject: unit, cause }];
   }
 
-  const loop = createWatcher(watch, {
-    poll,
-    memory,
-    pollMs: () => (failingSinceMs === undefined ? POLL_MS : FAILING_POLL_MS),
-    isSlow: true,
+  const loop = createCheckWatcher(watch, {
+    read,
+    event: "balancer",
+    describeRecovery: () => (isReachable ? "the node-local load balancer can reach a controller again" : undefined),
+    pollMs: POLL_MS,
+    recheckMs: FAILING_POLL_MS,
     failure: "failed to probe the node-local load balancer",
   });
   return {
     ...loop,
-    healthProblems: () =>
-      memory.value.message === undefined ? [] : [{ name: "load balancer", message: memory.value.message }],
+    watch: (signal) => memory.load().then(() => loop.watch(signal)),
     async isDown() {
       const isDown = (await probeNodeLocalLb(host))?.ok === false;
-      if (isDown && failingSinceMs === undefined) loop.wake();
+      if (isDown && !loop.hasSuspects()) loop.wake();
       return isDown;
     },
   };

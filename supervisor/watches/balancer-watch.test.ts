@@ -1,3 +1,4 @@
+import { asChecks } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -44,7 +45,10 @@ async function runWatch(
     },
   });
   await watcher.watch(ending.signal);
-  return { healthProblems: watcher.healthProblems(), events: state.events.last().map(({ message }) => message) };
+  return {
+    healthProblems: asChecks(watcher.healthProblems()),
+    events: state.events.last().map(({ message }) => message),
+  };
 }
 
 test("reports once that a running k0s lacks the load balancer that the cluster has since enabled", async () => {

@@ -1,7 +1,8 @@
 /** Emits one event each at 60, 30 and 7 days before a certificate expires, and one on expiry. A CA gets its first a year ahead. */
+import { formatCauseAndFix } from "../../api/checks/report.ts";
 import type { NewEvent } from "../../state/model.ts";
 import { type CertificateExpiry, type CertificateKind, expiresWithin } from "../node/certificate-validity.ts";
-import { formatCertificateExpiries } from "../node/certificates.ts";
+import { describeCertificateExpiries } from "../node/certificates.ts";
 import { recordWatcherEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 export interface CertificateWatchDependencies extends Omit<WatcherDependencies<"meta">, "memoryPath"> {
@@ -55,11 +56,13 @@ export function planCertificateWarnings(
     if (!isKnown || reached < before[1]) due.set(reached, [...(due.get(reached) ?? []), expiry]);
   }
   const events = [...due].flatMap(([days, certificates]) =>
-    formatCertificateExpiries(certificates, nowMs).map((sentence) => ({
-      kind: "certificate",
-      severity: days <= 7 ? ("error" as const) : ("warning" as const),
-      message: `certificate ${sentence}`,
-    })),
+    describeCertificateExpiries(certificates, nowMs)
+      .map(formatCauseAndFix)
+      .map((sentence) => ({
+        kind: "certificate",
+        severity: days <= 7 ? ("error" as const) : ("warning" as const),
+        message: `certificate ${sentence}`,
+      })),
   );
   return { told: next, events };
 }

@@ -1,3 +1,4 @@
+import { asChecks } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { CLOCK_SET_MARKER_PATH } from "../../provision/machine/read-clock.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -14,7 +15,9 @@ function bootWith(verdict: string | undefined) {
     await round();
     await round();
     return {
-      health: (await findClockProblems(node)).map(({ message }) => message).join(),
+      health: asChecks(await findClockProblems(node))
+        .map(({ message }) => message)
+        .join(),
       isPaused: await isRetentionPaused(node),
       events: node.state.events.last().map(({ kind }) => kind),
     };

@@ -1,19 +1,14 @@
 /** Watches the size, the quota and the alarms of a controller's datastore. */
+import { describeProblemEvent, evaluateVerdict } from "../../api/checks/report.ts";
+import { CHECK_KINDS } from "../../api/checks/table.ts";
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { DatastoreAnswer } from "../../api/datastore.ts";
 import type { EtcdAnswer } from "../../api/etcd.ts";
-import {
-  DATASTORE_ALARM_CHECK_NAME,
-  DATASTORE_SIZE_CHECK_NAME,
-  type DatastoreProblem,
-  describeDatastoreSize,
-  findDatastoreProblem,
-  isNearQuota,
-} from "../../api/messages/datastore.ts";
+import { describeDatastoreSize, findDatastoreProblem, isNearQuota } from "../../api/messages/datastore.ts";
 import { disarmEtcdAlarms, readEtcdStatus } from "../../k0s/datastore/etcd-maintenance.ts";
 import type { EtcdStatus } from "../../k0s/datastore/parse.ts";
 import type { NewEvent } from "../../state/model.ts";
 import { readSqliteDatastore, toDatastoreAnswer } from "../node/datastore.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
 import {
   type Watcher,
   type WatcherDependencies,
@@ -36,7 +31,7 @@ export interface DatastoreWatcher extends Watcher {
 
 interface Memory {
   /** A problem stays while etcd does not respond, because a restart cures none of them. */
-  readonly problem?: DatastoreProblem | undefined;
+  readonly problem?: HealthProblem | undefined;
   /** This member's quota when it was last close to it. */
   readonly tightQuotaBytes?: number | undefined;
 }
@@ -44,7 +39,7 @@ interface Memory {
 const POLL_MS = 60_000;
 /** The poll interval during an alarm, which another controller may clear, and while etcd does not respond. */
 const RECHECK_MS = 5_000;
-const UNKNOWN_AFTER_MS = 120_000;
+const UNKNOWN_AFTER_MS = CHECK_KINDS["datastore-unread"].graceMs;
 
 export function createDatastoreWatcher(watch: DatastoreWatchDependencies): DatastoreWatcher {
   const { host } = watch;
@@ -55,9 +50,9 @@ export function createDatastoreWatcher(watch: DatastoreWatchDependencies): Datas
   const record = (severity: NewEvent["severity"], message: string): void =>
     recordWatcherEvents(watch, { kind: "datastore", severity, message });
 
-  function report(problem: DatastoreProblem): void {
-    if (problem.cause !== memory.value.problem?.cause)
-      record(problem.name === DATASTORE_ALARM_CHECK_NAME ? "error" : "warning", problem.message);
+  function report(problem: HealthProblem): void {
+    if (problem.code !== memory.value.problem?.code)
+      recordWatcherEvents(watch, { kind: "datastore", ...describeProblemEvent(problem) });
     memory.value = { ...memory.value, problem };
   }
 
@@ -66,8 +61,7 @@ export function createDatastoreWatcher(watch: DatastoreWatchDependencies): Datas
     // The etcd watch reports a member that is down altogether.
     if (failingSinceMs === undefined || watch.etcd() === undefined) failingSinceMs = nowMs;
     if (memory.value.problem !== undefined || nowMs - failingSinceMs < UNKNOWN_AFTER_MS) return;
-    const message = `etcd's size and alarms are unknown: ${reason}; see \`cctl logs NODE k0scontroller\``;
-    report({ cause: "unknown", name: DATASTORE_SIZE_CHECK_NAME, message });
+    report({ code: "datastore-unread", cause: `etcd's size and alarms are unknown: ${reason}` });
   }
 
   /** etcd keeps its alarm when the operator raises the quota, so that apply would wait in vain for a working cluster. */
@@ -103,11 +97,13 @@ export function createDatastoreWatcher(watch: DatastoreWatchDependencies): Datas
     await disarmIfQuotaWasRaised(status.value);
   }
 
+  const healthProblems = (): readonly HealthProblem[] =>
+    memory.value.problem === undefined ? [] : [memory.value.problem];
   const pollMs = (): number =>
-    failingSinceMs !== undefined || memory.value.problem?.name === DATASTORE_ALARM_CHECK_NAME ? RECHECK_MS : POLL_MS;
+    failingSinceMs !== undefined || evaluateVerdict(healthProblems()) === "unhealthy" ? RECHECK_MS : POLL_MS;
   return {
     datastore: () => datastore,
-    healthProblems: () => (memory.value.problem === undefined ? [] : [memory.value.problem]),
+    healthProblems,
     ...createWatcher(watch, { poll, memory, pollMs, isSlow: true, failure: "failed to watch the datastore" }),
   };
 }

@@ -2,10 +2,12 @@
  * Watches the etcd members from a controller. The result is only reported: upgrades, applies and replacements make
  * their own checks, and must continue while a controller restarts.
  */
+import { describeProblemEvent, formatCauseAndFix } from "../../api/checks/report.ts";
+import { CHECK_KINDS } from "../../api/checks/table.ts";
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { EtcdAnswer } from "../../api/etcd.ts";
 import { type EtcdPeerStatus, probeEtcdPeers, readOwnEtcdPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
-import { describeDownEtcdMember, describeEtcdQuorum, ETCD_QUORUM_CHECK_NAME } from "../../api/messages/etcd-health.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
+import { describeDownEtcdMember, describeEtcdQuorum } from "../../api/messages/etcd-health.ts";
 import {
   createWatcherStateStore,
   recordWatcherEvents,
@@ -29,16 +31,16 @@ interface Memory {
   /** The etcd status that was last reported. */
   readonly etcd?: EtcdAnswer;
   /** Why this node's own member does not respond, once that is reported. */
-  readonly ownFailure?: string;
+  readonly ownFailure?: HealthProblem;
 }
 
 const POLL_MS = 30_000;
 /** The poll interval while a member does not respond. */
 const RECHECK_MS = 10_000;
 /** A member counts as down after this long, which is more than a k0s restart takes. */
-const LOST_AFTER_MS = 30_000;
+const LOST_AFTER_MS = CHECK_KINDS["etcd-member-down"].graceMs;
 /** This node's own member gets longer, because it is also down from boot until k0s has started it. */
-const OWN_LOST_AFTER_MS = 120_000;
+const OWN_LOST_AFTER_MS = CHECK_KINDS["etcd-not-responding"].graceMs;
 
 export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
   const { host, state } = watch;
@@ -69,7 +71,7 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
       recordWatcherEvents(watch, {
         kind: "etcd",
         severity,
-        message: `etcd member ${describeDownEtcdMember(member, now)}`,
+        message: `etcd member ${formatCauseAndFix(describeDownEtcdMember(member, now))}`,
       });
     }
     for (const { name, address } of wereDown.filter((was) => !areDown.some((one) => one.address === was.address))) {
@@ -89,9 +91,12 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
       ownSilentSinceMs = clock.monotonicMs();
     }
     if (memory.value.ownFailure !== undefined || clock.monotonicMs() - ownSilentSinceMs < OWN_LOST_AFTER_MS) return;
-    const ownFailure = `etcd on this node is not responding: ${reason}; see \`cctl logs NODE k0scontroller\``;
+    const ownFailure: HealthProblem = {
+      code: "etcd-not-responding",
+      cause: `etcd on this node is not responding: ${reason}`,
+    };
     memory.value = { ...memory.value, ownFailure };
-    recordWatcherEvents(watch, { kind: "etcd", severity: "error", message: ownFailure });
+    recordWatcherEvents(watch, { kind: "etcd", ...describeProblemEvent(ownFailure) });
   }
 
   async function poll(): Promise<void> {
@@ -121,15 +126,12 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
 
   function healthProblems(): readonly HealthProblem[] {
     const [etcd, { ownFailure }] = [health(), memory.value];
-    if (ownFailure !== undefined) return [{ name: ETCD_QUORUM_CHECK_NAME, message: ownFailure }];
+    if (ownFailure !== undefined) return [ownFailure];
     if (etcd === undefined) return [];
-    return [
-      ...(etcd.quorumMargin < 0 ? [{ name: ETCD_QUORUM_CHECK_NAME, message: describeEtcdQuorum(etcd) }] : []),
-      ...downMembers(etcd).map((member) => ({
-        name: `etcd member ${member.name}`,
-        message: describeDownEtcdMember(member, etcd),
-      })),
-    ];
+    const members = downMembers(etcd).map((member) => describeDownEtcdMember(member, etcd));
+    return etcd.quorumMargin < 0
+      ? [{ code: "etcd-quorum-lost", cause: describeEtcdQuorum(etcd) }, ...members]
+      : members;
   }
 
   const pollMs = (): number => (silentSinceMs.size > 0 || ownSilentSinceMs !== undefined ? RECHECK_MS : POLL_MS);

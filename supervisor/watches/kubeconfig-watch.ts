@@ -2,8 +2,8 @@
  * Revokes the kubeconfigs of revoked operators that the cluster still has: because Kubernetes was down, a restore
  * brought them back, or a controller that had missed the revocation issued them.
  */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { GrantStore } from "../../k0s/access/model.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
 import { formatGrantNames, removeGrantsOfRevokedOperators } from "../node/kubeconfig-grants.ts";
 import { createWatcher, type Watcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
@@ -27,8 +27,8 @@ export function createKubeconfigWatcher(
     hasFailed = problem !== undefined;
     // If the grants cannot even be listed, Kubernetes is down, which other checks report.
     const due = remaining.filter(({ state }) => state === "revoking");
-    const message = `kubeconfigs of revoked operators still work: ${formatGrantNames(due)}; ${problem}; the node keeps trying to delete their ClusterRoleBindings`;
-    problems = hasFailed && due.length > 0 ? [{ name: "kubeconfigs", message }] : [];
+    const cause = `kubeconfigs of revoked operators still work: ${formatGrantNames(due)}; ${problem}`;
+    problems = hasFailed && due.length > 0 ? [{ code: "kubeconfigs-not-revoked", cause }] : [];
   }
 
   return {

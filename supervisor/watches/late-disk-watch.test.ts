@@ -1,3 +1,4 @@
+import { asChecks } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import type { DiskIdentity, OwnedStorage } from "../../lib/core/disk.ts";
@@ -44,7 +45,13 @@ function boot(kind: OwnedStorage["kind"], fields: string, serials = "A") {
     await host.clock.sleep(SYSTEMD_GIVES_UP_MS);
     return poll();
   };
-  return { host, state, poll, timeOut, problems: () => watcher.healthProblems().map(({ message }) => message) };
+  return {
+    host,
+    state,
+    poll,
+    timeOut,
+    problems: () => asChecks(watcher.healthProblems()).map(({ message }) => message),
+  };
 }
 
 const bootPlain = () => boot("disk", "device: {serial: A}");

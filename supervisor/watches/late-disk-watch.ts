@@ -2,6 +2,7 @@
  * Brings up storage whose disks appear after the boot has given up on them. Each array, volume and filesystem is watched
  * only until its device first exists, so nothing that is stopped later in this boot is started again.
  */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import type { Document } from "../../config/document.ts";
 import { describeDiskIdentity } from "../../disks/describe.ts";
 import { type OwnedStorage, isSameDisk } from "../../lib/core/disk.ts";
@@ -10,7 +11,6 @@ import { cryptsetupUnitName, luksDevicePathByUuid } from "../../luks/argv.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import { RAID_ASSEMBLY_UNIT, hasRaidAssemblyFinished } from "../node/array-stopped.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
 import { startMountsAndK0s } from "../node/start-mounts.ts";
 import {
   type Watcher,
@@ -108,8 +108,9 @@ export function createLateDiskWatcher(
     const listAbsent = ({ disks }: OwnedStorage) => disks.filter((one) => !present.some((is) => isSameDisk(one, is)));
     problems = awaited.flatMap((each) =>
       listAbsent(each).map((disk) => ({
-        name: `disk of ${NOUNS[each.kind]} ${each.name}`,
-        message: `waiting for ${describeDiskIdentity(disk)}; the node uses it once it appears`,
+        code: "disk-late",
+        subject: `${NOUNS[each.kind]} ${each.name}`,
+        cause: `waiting for ${describeDiskIdentity(disk)}`,
       })),
     );
     const arrays = awaited.filter(({ kind }) => kind === "raid");

@@ -3,6 +3,8 @@
  * logs the error, so the watch reports it and triggers a retry once the missing prerequisite exists. The same poll
  * repairs k0s's own CoreDNS stack.
  */
+import { describeProblemEvent } from "../../api/checks/report.ts";
+import type { HealthProblem } from "../../api/checks/model.ts";
 import { removeRolledBackStacks } from "../../apply/undo/remove-stacks.ts";
 import {
   areMissingKindsAvailable,
@@ -21,7 +23,6 @@ import {
 import { pathExists } from "../../lib/wait/device.ts";
 import { findClusterObjects } from "../../k0s/objects/query.ts";
 import { findLiveObject, parseUnknownKubernetesKinds } from "../../k0s/objects/batch.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
 import {
   JOURNAL_DELAY_MS,
   createWatcherStateStore,
@@ -52,6 +53,12 @@ interface Memory {
 const POLL_MS = 30_000;
 /** A restarted k0s needs this long to become leader. */
 const LEASE_MS = 60_000;
+
+const toProblem = (stack: string, cause: string): HealthProblem => ({
+  code: "manifests-rejected",
+  subject: stack,
+  cause,
+});
 
 export interface ManifestWatcher extends Watcher {
   readonly healthProblems: () => readonly HealthProblem[];
@@ -129,7 +136,7 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
     }
     const message = formatManifestRejection(refused.refusal, wanted);
     if (refused.message === undefined) {
-      recordWatcherEvents(watch, { kind: "manifests", severity: "error", message });
+      recordWatcherEvents(watch, { kind: "manifests", ...describeProblemEvent(toProblem(name, message)) });
     }
     const isKindMissing = refused.refusal.reasons.flatMap(parseUnknownKubernetesKinds).length > 0;
     const shouldRetry = isKindMissing
@@ -144,7 +151,7 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
   return {
     healthProblems: () =>
       Object.entries(memory.value.standings).flatMap(([name, { message }]) =>
-        message === undefined || !stacks().includes(name) ? [] : [{ name: `manifests ${name}`, message }],
+        message === undefined || !stacks().includes(name) ? [] : toProblem(name, message),
       ),
     ...createWatcher(watch, { poll, memory, pollMs: POLL_MS, failure: "failed to check the manifests" }),
   };

@@ -1,3 +1,4 @@
+import { asChecks } from "../../test/support/health-checks.ts";
 import { describe, expect, test } from "bun:test";
 import { stringify } from "yaml";
 import { queryClusterMembership, queryNodeReadiness } from "../../k0s/membership/query.ts";
@@ -8,7 +9,6 @@ import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { type NodeRegistrationStage, readNodeRegistrationStage } from "../node/first-start.ts";
 import { createNodeMembershipWatcher } from "./membership-watch.ts";
-import { formatMembershipLoss } from "../status/membership-status.ts";
 
 const PEM = "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem";
 const pemBlock = (label: string): string => `-----BEGIN ${label}-----\n${label}\n-----END ${label}-----`;
@@ -133,7 +133,7 @@ async function runWatch(
   let round = 0;
   cluster.says = plan[0] ?? 200;
   const sleep = async (ms: number): Promise<void> => {
-    told.push(formatMembershipLoss(watcher.lost()));
+    told.push(asChecks(watcher.healthProblems())[0]?.message);
     await host.clock.sleep(ms);
     round += 1;
     cluster.says = plan[round] ?? 200;

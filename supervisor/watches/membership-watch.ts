@@ -2,6 +2,7 @@
  * Checks once a minute that the cluster still knows this node. A deleted Node is not recreated while the kubelet runs,
  * and a kubelet with an invalid certificate fails forever in a log that nobody reads.
  */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import { queryClusterMembership } from "../../k0s/membership/query.ts";
 import type { NodeMembershipStatus } from "../../k0s/membership/parse.ts";
 import { RENEW_KUBELET_HINT } from "../node/certificates.ts";
@@ -18,7 +19,11 @@ import {
   createWatcher,
   type WatcherDependencies,
 } from "../node/watch-loop.ts";
-import { type ClusterMembershipLoss, MEMBERSHIP_LOSS_MESSAGES } from "../status/membership-status.ts";
+import {
+  type ClusterMembershipLoss,
+  MEMBERSHIP_LOSS_MESSAGES,
+  findMembershipProblems,
+} from "../status/membership-status.ts";
 
 export interface NodeMembershipWatchDependencies extends WatcherDependencies<"meta" | "bootId"> {
   /** Returns the node's Kubernetes name and k0s unit, or undefined unless it is in service with a kubelet. */
@@ -27,7 +32,7 @@ export interface NodeMembershipWatchDependencies extends WatcherDependencies<"me
 }
 
 export interface NodeMembershipWatcher extends Watcher {
-  readonly lost: () => ClusterMembershipLoss;
+  readonly healthProblems: () => readonly HealthProblem[];
 }
 
 const POLL_MS = 60_000;
@@ -77,7 +82,7 @@ export function createNodeMembershipWatcher(watch: NodeMembershipWatchDependenci
 
   const pollMs = (): number => (before === "known" && memory.value.is !== undefined ? CONFIRM_RECOVERY_MS : POLL_MS);
   return {
-    lost: () => memory.value,
+    healthProblems: () => findMembershipProblems(memory.value),
     ...createWatcher(watch, { poll, memory, pollMs, failure: "failed to check cluster membership" }),
   };
 }

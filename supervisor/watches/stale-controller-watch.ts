@@ -2,6 +2,7 @@
  * Reports a controller from before a restore that is still running and not fenced, because its API is off, its release
  * is older, or an admin unfenced it. Controllers that have rejoined are no longer probed.
  */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import { readEtcdMembers, readJoiningEtcdPeers } from "../../k0s/cluster/query.ts";
 import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
@@ -11,14 +12,8 @@ import { formatControllerProbeAddress } from "../restore/datastore/stale-control
 import type { DatastoreSwapDependencies } from "../restore/datastore/swap.ts";
 import { readRestoreRecord, writeRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
 import { readControllerFenceFile } from "../restore/fence.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
-import {
-  createWatcherStateStore,
-  recordWatcherEvents,
-  type Watcher,
-  createWatcher,
-  type WatcherDependencies,
-} from "../node/watch-loop.ts";
+import { type CheckWatcher, createCheckWatcher } from "../node/check-watch.ts";
+import type { WatcherDependencies } from "../node/watch-loop.ts";
 
 type StaleControllers = RestoreRecord["former"];
 
@@ -32,14 +27,16 @@ const PROBE_CERTIFICATE_FILES = {
   sqlite: ["ca.crt", "admin.crt", "admin.key"],
 } as const;
 
-const describeStaleController = ({ name, address }: StaleControllers[number]): string =>
-  `${name} (${address}) is still running with the cluster's data from before the restore and may form a second cluster: reset it with \`cctl reset ${address} --destroy-cluster\`, or power it off`;
+const toProblem = ({ name, address }: StaleControllers[number]): HealthProblem => ({
+  code: "stale-controller-running",
+  subject: address,
+  cause: `${name} (${address}) is still running with the cluster's data from before the restore and may form a second cluster`,
+});
 
 export function createStaleControllerWatcher(
   watch: WatcherDependencies<"meta" | "operations"> & Pick<DatastoreSwapDependencies, "paths">,
-): Watcher & { readonly healthProblems: () => readonly HealthProblem[] } {
+): CheckWatcher {
   const { host, state } = watch;
-  const memory = createWatcherStateStore<StaleControllers>(watch, []);
 
   /** Only a server with this cluster's keys counts, because the address may now belong to another machine. */
   async function findRespondingWithOurKeys({ datastore, former }: RestoreRecord): Promise<StaleControllers> {
@@ -76,36 +73,17 @@ export function createStaleControllerWatcher(
     return responding.filter(isOutside([...addresses, ...joining.value]));
   }
 
-  async function poll(): Promise<void> {
+  async function read(): Promise<readonly HealthProblem[] | undefined> {
     const restored = readRestoreRecord(state.meta);
-    if (restored === undefined || state.operations.running() !== undefined) return;
+    if (restored === undefined || state.operations.running() !== undefined) return undefined;
     // After a later restore this node is itself stale, and must not advise resetting the others.
     const shouldProbe = restored.former.length > 0 && (await readControllerFenceFile(watch)) === undefined;
     const responding = shouldProbe ? await findRespondingWithOurKeys(restored) : [];
     const found =
       responding.length > 0 && restored.datastore === "etcd" ? await excludeEtcdMembers(responding) : responding;
-    if (found === undefined) return;
-    for (const controller of found.filter(
-      ({ address }) => !memory.value.some((reported) => reported.address === address),
-    )) {
-      recordWatcherEvents(watch, {
-        kind: "former-controller",
-        severity: "error",
-        message: describeStaleController(controller),
-      });
-    }
-    memory.value = found;
+    return found?.map(toProblem);
   }
 
-  return {
-    healthProblems: () =>
-      memory.value.map((controller) => ({ name: "former controller", message: describeStaleController(controller) })),
-    ...createWatcher(watch, {
-      poll,
-      memory,
-      pollMs: POLL_MS,
-      isSlow: true,
-      failure: "failed to check for stale controllers",
-    }),
-  };
+  const failure = "failed to check for stale controllers";
+  return createCheckWatcher(watch, { read, event: "former-controller", pollMs: POLL_MS, failure });
 }

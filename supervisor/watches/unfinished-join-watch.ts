@@ -3,29 +3,20 @@
  * its own machine and every other from becoming a controller. A controller checks for such members every two minutes,
  * and removes them only on request.
  */
+import type { HealthProblem } from "../../api/checks/model.ts";
 import { removeJoiningEtcdPeer, readJoiningEtcdPeers } from "../../k0s/cluster/query.ts";
 import { readLocalEtcdMembers } from "../../k0s/cluster/etcd-peers.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { HealthProblem } from "../node/health-problem.ts";
-import {
-  createWatcherStateStore,
-  recordWatcherEvents,
-  type Watcher,
-  createWatcher,
-  type WatcherDependencies,
-} from "../node/watch-loop.ts";
+import { type CheckWatcher, createCheckWatcher } from "../node/check-watch.ts";
+import type { WatcherDependencies } from "../node/watch-loop.ts";
 
 export interface UnfinishedJoinWatchDependencies extends WatcherDependencies {
   /** Returns true if this is a controller in service whose cluster uses etcd. */
   readonly mayHavePeers: () => boolean;
 }
 
-/** Maps each peer address to the monotonic time when it was first seen, and whether it was reported. */
-type Memory = Readonly<Record<string, { readonly sinceMs: number; readonly isTold?: true }>>;
-
-export interface UnfinishedJoinWatcher extends Watcher {
-  readonly healthProblems: () => readonly HealthProblem[];
+export interface UnfinishedJoinWatcher extends CheckWatcher {
   /**
    * Removes the unfinished members and returns their addresses. Never removes a working member or one that may still be
    * joining.
@@ -34,68 +25,48 @@ export interface UnfinishedJoinWatcher extends Watcher {
 }
 
 const POLL_MS = 120_000;
-/** A joining member gets its name within seconds, or longer on a slow disk. */
-const JOIN_GRACE_MS = 60_000;
 
-const describeUnfinishedJoin = (address: string): string =>
-  `controller ${address} started joining etcd but has not finished, which blocks other controllers from joining; if its join was interrupted, remove its etcd member with \`cctl remove-unfinished-member NODE\``;
+const toProblem = (address: string): HealthProblem => ({
+  code: "etcd-join-unfinished",
+  subject: address,
+  cause: `controller ${address} started joining etcd but has not finished, which blocks other controllers from joining`,
+});
 
 export function createUnfinishedJoinWatcher(watch: UnfinishedJoinWatchDependencies): UnfinishedJoinWatcher {
   const { host, mayHavePeers } = watch;
-  const memory = createWatcherStateStore<Memory>(watch, {});
-  const isOverdue = ({ sinceMs }: Memory[string]): boolean => host.clock.monotonicMs() - sinceMs >= JOIN_GRACE_MS;
 
-  async function refreshUnfinished(): Promise<Result<readonly string[], AppError>> {
-    const found = await readJoiningEtcdPeers(host);
-    if (!found.ok) return found;
-    const sinceMs = host.clock.monotonicMs();
-    memory.value = Object.fromEntries(found.value.map((address) => [address, memory.value[address] ?? { sinceMs }]));
-    return found;
-  }
-
-  async function poll(): Promise<void> {
-    if (!mayHavePeers()) return;
+  async function read(): Promise<readonly HealthProblem[] | undefined> {
+    if (!mayHavePeers()) return undefined;
     // Starting k0s is expensive, so it is only asked to confirm what the local list shows.
-    if ((await readLocalEtcdMembers(host))?.every(({ name }) => name !== "") === true) {
-      memory.value = {};
-      return;
-    }
+    if ((await readLocalEtcdMembers(host))?.every(({ name }) => name !== "") === true) return [];
+    const found = await readJoiningEtcdPeers(host);
     // etcd does not respond without a quorum, which other watches report.
-    if (!(await refreshUnfinished()).ok) return;
-    for (const [address, known] of Object.entries(memory.value)) {
-      if (known.isTold === true || !isOverdue(known)) continue;
-      recordWatcherEvents(watch, { kind: "half-member", severity: "error", message: describeUnfinishedJoin(address) });
-      memory.value = { ...memory.value, [address]: { ...known, isTold: true } };
-    }
+    return found.ok ? found.value.map(toProblem) : undefined;
   }
 
+  const failure = "failed to check for unfinished etcd joins";
+  const loop = createCheckWatcher(watch, { read, event: "half-member", pollMs: POLL_MS, failure });
   return {
-    healthProblems: () =>
-      Object.entries(memory.value).flatMap(([address, known]) =>
-        known.isTold === true ? [{ name: "etcd", message: describeUnfinishedJoin(address) }] : [],
-      ),
+    ...loop,
     async free() {
-      const found = await refreshUnfinished();
+      const found = await readJoiningEtcdPeers(host);
       if (!found.ok) return found;
-      const stillJoining = found.value.find((address) => !isOverdue(memory.value[address] ?? { sinceMs: Infinity }));
+      loop.observe(found.value.map(toProblem));
+      // A joining member gets its name within the grace period, even on a slow disk.
+      const stillJoining = found.value.find((address) =>
+        loop.healthProblems().every(({ subject }) => subject !== address),
+      );
       if (stillJoining !== undefined) {
         return fail("joining", `controller ${stillJoining} may still be joining etcd, so no member was removed`, {
           hint: "try again in a minute",
         });
       }
-      for (const address of found.value) {
+      for (const [at, address] of found.value.entries()) {
         const freed = await removeJoiningEtcdPeer(host, address);
         if (!freed.ok) return freed;
-        const { [address]: _gone, ...others } = memory.value;
-        memory.value = others;
+        loop.observe(found.value.slice(at + 1).map(toProblem));
       }
       return found;
     },
-    ...createWatcher(watch, {
-      poll,
-      memory,
-      pollMs: POLL_MS,
-      failure: "failed to check for unfinished etcd joins",
-    }),
   };
 }

@@ -1,3 +1,4 @@
+import { asChecks } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -19,14 +20,16 @@ function createNode() {
       return response;
     });
     await watcher.round();
-    return watcher.healthProblems().map(({ message }) => message);
+    await host.clock.sleep(30_000);
+    return asChecks(watcher.healthProblems()).map(({ message }) => message);
   };
   return { node, poll, events: () => state.events.last().map(({ severity, message }) => `${severity}: ${message}`) };
 }
 
 test("reports a power failure once, and its end", async () => {
   const { node, poll, events } = createNode();
-  const onBattery = "UPS ups@[2001:db8::5]:3493 is on battery; this node powers off when the battery is low";
+  const onBattery =
+    "UPS ups@[2001:db8::5]:3493 is on battery; restore the power; this node powers off when the battery is low";
   expect(await poll(status("OL CHRG"))).toEqual([]);
   expect(await poll(status("OB DISCHRG"))).toEqual([onBattery]);
   expect(await poll(status("OB"))).toEqual([onBattery]);

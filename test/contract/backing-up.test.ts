@@ -90,7 +90,7 @@ for (const [role, datastore] of [
         };
         expect(await runScheduledBackup(ports, AbortSignal.timeout(90_000))).toEqual(ok(undefined));
         const backupStatus = await createBackupStatusReader(ports)(createCurrentDocumentReader(node.state)()?.document);
-        expect(backupStatus?.due).toEndWith("T18:00:00Z");
+        expect(backupStatus?.standing.due).toEndWith("T18:00:00Z");
 
         const name = k0s.host(`/var/b/${readScheduledBackupRecord(node.state).good?.name}`);
         const opened = await decryptSampleBackup({ name, bytes: readFileSync(name) }, key);

@@ -1,5 +1,6 @@
 // budget: 900 s
 /** Tests restoring the backup of three simulated controllers onto a fourth machine, and onto one of the three. */
+import { asChecks } from "../support/health-checks.ts";
 import { Database } from "bun:sqlite";
 import { afterEach, expect } from "bun:test";
 import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -176,7 +177,8 @@ testNeeding(
     expect(readdirSync(d.k0s.directory)).not.toContain("tmp");
 
     const watch = createStaleControllerWatcher({ ...portsOf(d), memoryPath: "/run/corium/former.json" });
-    const healthProblems = async () => watch.round().then(() => watch.healthProblems().map(({ message }) => message));
+    const healthProblems = async () =>
+      watch.round().then(() => asChecks(watch.healthProblems()).map(({ message }) => message));
     expect(await healthProblems()).toEqual([]);
     await b.switchOn();
     await until("the one that was switched on is told", async () => (await healthProblems()).length > 0);
@@ -245,7 +247,7 @@ testNeeding(
     await rejoined.switchOff();
     await rejoined.switchOn();
     await waitForApi(rejoined);
-    expect([await listTestNamespaces(rejoined), joined.healthProblems()]).toEqual([["made-before"], []]);
+    expect([await listTestNamespaces(rejoined), asChecks(joined.healthProblems())]).toEqual([["made-before"], []]);
   },
   280_000,
 );

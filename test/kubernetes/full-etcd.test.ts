@@ -1,5 +1,6 @@
 // budget: 300 s
 /** Fills a real etcd behind a real API server, frees it, and restores a snapshot that was taken under the alarm. */
+import { asChecks } from "../support/health-checks.ts";
 import { afterAll, expect } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -110,7 +111,7 @@ testNeeding(
     await fillWithConfigMaps(cluster);
     await until("the watch sees the alarm", () => watch.round().then(() => watch.datastore()?.alarms.length === 1));
     expect(watch.datastore()).toMatchObject({ quotaBytes: QUOTA_BYTES, alarms: ["NOSPACE"] });
-    expect(watch.healthProblems()).toMatchObject([{ name: "datastore alarm" }]);
+    expect(asChecks(watch.healthProblems())).toMatchObject([{ name: "datastore alarm" }]);
 
     // Unlike k0s's etcd 3.6, this etcd 3.4 may refuse the transaction with which the API server deletes.
     expect(await cluster.etcdctl("del", "--prefix", "/registry/configmaps/default/")).toMatchObject({ exitCode: 0 });
@@ -123,7 +124,7 @@ testNeeding(
     ]);
     expect(await cluster.kubectl("create", "configmap", "after")).toMatchObject({ exitCode: 0 });
     await watch.round();
-    expect(watch.healthProblems()).toEqual([]);
+    expect(asChecks(watch.healthProblems())).toEqual([]);
 
     await expectRestoreClearsAlarm(await startRestoredEtcd(cluster));
   },

@@ -25,4 +25,6 @@ export async function runNextDay(node: FakeBackups): Promise<string> {
 }
 
 export const readBackupStatus = ({ ports }: FakeBackups) =>
-  createBackupStatusReader(ports)(createCurrentDocumentReader(ports.state)()?.document);
+  createBackupStatusReader(ports)(createCurrentDocumentReader(ports.state)()?.document).then(
+    (report) => report?.standing,
+  );

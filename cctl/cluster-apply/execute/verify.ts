@@ -12,7 +12,7 @@ import {
   longestAddonTimeoutMs,
   canRunPods,
   evaluateAddons,
-  listAddonDifferences,
+  listClusterDifferences,
   type HealthEvaluation,
   evaluateMachineHealth,
 } from "../../documents/health.ts";
@@ -96,19 +96,19 @@ export async function waitForRestoredCluster(
 }
 
 /**
- * A dry run does not wait for health, but warns about a machine that would fail the real run. It fails if an add-on
- * differs from the file and the plan has nothing that could change that.
+ * A dry run does not wait for health, but warns about a machine that would fail the real run. It fails if part of
+ * the file is not in force and the plan has nothing that could change that.
  */
 export function verifyDryRun(
   { context, request }: ApplySession,
   { machines, phases }: ClusterPlan,
 ): Result<void, AppError> {
-  const details = phases.length === 0 ? listAddonDifferences(machines) : [];
+  const details = phases.length === 0 ? listClusterDifferences(machines) : [];
   for (const { label, status, document } of machines.filter((one) => one.status.bootstrapped)) {
     const { problems } = evaluateMachineHealth(status, { before: status, document, skip: request.skip });
     for (const problem of problems.filter((one) => !details.includes(`${label}: ${one}`)))
       context.io.err(`${escapeControlChars(`${label}: warning: not healthy: ${problem}`)}\n`);
   }
   if (details.length === 0) return ok(undefined);
-  return fail("unhealthy", "there is nothing to apply, but the add-ons differ from the file", { details });
+  return fail("unhealthy", "there is nothing to apply, but parts of the file are not in force", { details });
 }

@@ -1,4 +1,5 @@
 /** Decides whether a machine in service has to move to another address. */
+import { hasFault } from "../../../api/checks/faults.ts";
 import type { ApplyBody } from "../../../api/config.ts";
 import type { ApplyAnswer } from "../../../api/wire.ts";
 import { getMachineEndpoint } from "../../../config/cluster/model.ts";
@@ -33,8 +34,7 @@ const keepsAddress = ({ document, current }: PlannedMachine, host: string): bool
   !isAllowedNodeAddress(document, host) &&
   (assignsAddress(document, host) || current === undefined || !assignsAddress(current.document, host));
 
-const hasLostAddress = ({ status }: PlannedMachine): boolean =>
-  status.health.checks.some(({ name, ok: isOk }) => name === "address" && !isOk);
+const hasLostAddress = ({ status }: PlannedMachine): boolean => hasFault(status, "address-lost");
 
 function refusesNewAddress({ response }: DryRun): boolean {
   const body = parseJson((!response.ok && findRefusal(response.error)) || "") as { problems?: Finding[] } | undefined;

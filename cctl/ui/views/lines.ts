@@ -1,5 +1,5 @@
 /** Builds styled text for the page. All text from a node passes through here, which escapes its control characters. */
-import { fillNodeNamePlaceholders } from "../../client/insert-node-name.ts";
+import { fillNodeNamePlaceholders } from "../../output/insert-node-name.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import type { StyledLine, StyledSpan, TextTone } from "../model.ts";
 

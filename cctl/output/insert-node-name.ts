@@ -37,7 +37,7 @@ export const fillNodeNamePlaceholders = (text: string, name: string): string =>
  * The response fields that hold human-readable messages. Documents, files and diffs are in other fields, which must
  * stay unmodified.
  */
-const MESSAGE_FIELDS = /^(error|failureReason|hints?|message|problems?|reasons|renewal|warnings?)$/;
+const MESSAGE_FIELDS = /^(error|failureReason|fix|hints?|message|problems?|reasons|renewal|summary|warnings?)$/;
 
 /** Inserts the node's name into the suggested commands in all message fields of a response. */
 export function fillNodeNameInResponse(value: unknown, name: string, field = ""): unknown {

@@ -1,0 +1,74 @@
+/** Reads the failed checks of a status, for everything that shows them or acts on them. */
+import type { NodeAnswer } from "../node.ts";
+import { CHECK_RANKS, type CheckKind } from "./kind.ts";
+import type { HealthCheck, HealthProblem } from "./model.ts";
+import { recognizeOlderCheck } from "./older-nodes.ts";
+import { fillCheckText, formatCheckName, formatFix, formatSummary } from "./report.ts";
+import { CHECK_KINDS, type CheckCode, isCheckCode } from "./table.ts";
+
+/** A failed check with everything that the table says about it. */
+export interface Fault {
+  readonly name: string;
+  /** Undefined for a check that this release does not know. */
+  readonly code: CheckCode | undefined;
+  readonly kind: CheckKind;
+  readonly subject: string | undefined;
+  readonly summary: string;
+  readonly cause: string;
+  readonly fix: string;
+}
+
+/** This stands in for a kind that a later release has added. */
+const UNKNOWN_KIND: CheckKind = {
+  name: "",
+  meaning: "",
+  severity: "degraded",
+  rank: "warning",
+  summary: "",
+  fix: "check the node's events for when this started, and `cctl logs NODE` for details",
+  graceMs: 0,
+  apply: "if-new",
+  area: "events",
+};
+
+export function toFault(problem: HealthProblem): Fault {
+  const { code, subject, cause } = problem;
+  const texts = { name: formatCheckName(problem), summary: formatSummary(problem), fix: formatFix(problem) };
+  return { code, kind: CHECK_KINDS[code], subject, cause, ...texts };
+}
+
+function readFailedCheck(
+  { name, code, subject, message = "failed", summary, fix }: HealthCheck,
+  node: NodeAnswer,
+): Fault {
+  const recognized = code === undefined ? recognizeOlderCheck({ name, message }, node) : undefined;
+  if (recognized !== undefined) return { ...toFault(recognized), name };
+  const suffix = `; ${fix}`;
+  const cause = fix !== undefined && message.endsWith(suffix) ? message.slice(0, -suffix.length) : message;
+  if (code !== undefined && isCheckCode(code)) return { ...toFault({ code, subject, cause, summary, fix }), name };
+  const texts = { summary: summary ?? `${name}: ${cause}`, fix: fix ?? UNKNOWN_KIND.fix };
+  return { name, code: undefined, kind: UNKNOWN_KIND, subject, cause, ...texts };
+}
+
+export const sortCausesFirst = (faults: readonly Fault[]): readonly Fault[] =>
+  faults.toSorted((a, b) => CHECK_RANKS.indexOf(a.kind.rank) - CHECK_RANKS.indexOf(b.kind.rank));
+
+/** Lists the node's failed checks, causes before their effects. */
+export const listFaults = (node: NodeAnswer): readonly Fault[] =>
+  sortCausesFirst(node.health.checks.flatMap((check) => (check.ok ? [] : readFailedCheck(check, node))));
+
+export const hasFault = (node: NodeAnswer, code: CheckCode): boolean =>
+  listFaults(node).some((fault) => fault.code === code);
+
+export const formatFault = ({ name, cause }: Fault): string => `${name}: ${cause}`;
+
+export const DRIFT_FIX =
+  "undo the change on the node; `cctl reboot NODE` restores files under /etc, except systemd units";
+
+/** Returns the drift reasons that no failed check already reports, as one does for a failed array or mount. */
+export function listOtherDriftReasons(node: NodeAnswer): readonly string[] {
+  const reported = listFaults(node).flatMap(({ kind, subject }) =>
+    kind.driftReason === undefined ? [] : fillCheckText(kind.driftReason, { subject }),
+  );
+  return node.config.reasons.filter((reason) => !reported.some((start) => reason.startsWith(start)));
+}
