@@ -10,6 +10,7 @@ import { CHECK_KINDS, type CheckCode } from "./table.ts";
 
 /** Each pattern matches the start of `name: message`, and captures the subject. The first match counts. */
 const PATTERNS: readonly (readonly [RegExp, CheckCode])[] = [
+  [/^(backup|volume-backup|disk health): could not be read$/, "report-unread"],
   [/^([^:]+): could not be read$/, "unread"],
   [/^state:/, "state-unusable"],
   [/^board:/, "disk-moved"],
@@ -77,7 +78,7 @@ const PATTERNS: readonly (readonly [RegExp, CheckCode])[] = [
 
 /** These messages give their advice in the clauses from the first one that begins like this. */
 const ADVICE =
-  /; (?=(?:run|see|check|set|provide|restore|restart|start|unlock|load|create|replace|reboot|renew|rejoin|back up|find|for the reason|if its join|this node has the (?:newer|original)|the node (?:uses|keeps)|it is in memory)\b)|: (?=run `|reset it|(?:confirm or )?correct it)/;
+  /; (?=`cctl |(?:run|see|check|set|provide|restore|restart|start|unlock|load|create|replace|reboot|renew|rejoin|back up|find|for the reason|if its join|this node has the (?:newer|original)|the node (?:uses|keeps)|it is in memory)\b)|: (?=run `|reset it|(?:confirm or )?correct it)/;
 
 export function recognizeOlderCheck(
   { name, message }: { readonly name: string; readonly message: string },

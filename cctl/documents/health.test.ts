@@ -1,11 +1,12 @@
 import { expect, test } from "bun:test";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
-import { canRunPods, evaluateAddons, evaluateMachineHealth } from "./health.ts";
+import { canRunPods, evaluateAddons, evaluateMachineHealth, listNotInForce } from "./health.ts";
 
 const statusWith = (failed: readonly string[], more: object = {}) =>
   ({
     bootstrapped: true,
+    storage: { arrays: [] },
     config: { state: "in-sync", reasons: [] },
     health: { verdict: "degraded", checks: failed.map((name) => ({ name, ok: false })) },
     ...more,
@@ -26,17 +27,34 @@ test.each([
   ["node", true, true],
   ["virtual address", true, true],
   ["overlay wg0", true, true],
+  ["manifests shop", true, true],
+  ["mount /srv/data", true, true],
+  ["volume vault", true, true],
+  ["firewall", true, true],
+  ["a check of a later release", false, true],
 ])("the check %s fails the run if it failed before: %p, and if it is new: %p", (name, ifOld, ifNew) => {
   const now = statusWith([name]);
   expect([fails(now, now), fails(now, statusWith([]))]).toEqual([ifOld, ifNew]);
 });
 
-test("an unhealthy machine, a new drift and a machine out of service fail the run", () => {
+test("an unhealthy machine, a drift and a machine out of service fail the run", () => {
   const unhealthy = statusWith([], { health: { verdict: "unhealthy", checks: [{ name: "array data", ok: false }] } });
   const drifted = statusWith([], { config: { state: "drifted", reasons: [] } });
   expect(fails(unhealthy, unhealthy)).toBe(true);
-  expect([fails(drifted, statusWith([])), fails(drifted, drifted)]).toEqual([true, false]);
+  expect([fails(drifted, statusWith([])), fails(drifted, drifted)]).toEqual([true, true]);
   expect(fails(statusWith([], { bootstrapped: false }), statusWith([]))).toBe(true);
+});
+
+test("the drift of a degraded array, and a change that was already pending, do not fail a rerun", () => {
+  const array = statusWith(["array data"], { config: { state: "drifted", reasons: ["array data is degraded"] } });
+  const pending = statusWith([], { config: { state: "pending", reasons: ["the document was edited"] } });
+  expect([fails(array, array), fails(pending, pending), fails(pending, statusWith([]))]).toEqual([false, false, true]);
+});
+
+test("a rejected manifest is not in force, but a failing disk is no difference from the file", () => {
+  const document = { k0s: { patch: {} }, addons: [] } as unknown as Document;
+  const status = statusWith(["disk S6PNNJ0X", "manifests shop"]);
+  expect(listNotInForce({ status, document }, true)).toEqual(["manifests shop: failed"]);
 });
 
 test("a skipped controller and a CNI that is yet to be installed do not fail the run", () => {

@@ -230,7 +230,7 @@ describe("next-step hints", () => {
       "health       degraded, up 1s\n" +
         "             array data: degraded, 1 of 2 members, raid1\n" +
         "               serial B /dev/vdc: failed\n" +
-        "               install a new disk, then run: cctl disk replace n1 data --old B --new SERIAL",
+        "               fix: install a new disk, then run `cctl disk replace n1 data --old B --new SERIAL`",
     );
     expect(text.match(/1 of 2/g)).toHaveLength(1);
     expect(text).toContain("config       drifted, see health\n");
@@ -239,8 +239,11 @@ describe("next-step hints", () => {
   test("does not suggest replacing a disk while an array rebuilds or awaits its start", () => {
     const rebuilding = withArray({ state: "rebuilding", progressPercent: 41.6 }, "rebuilding, 1 of 2 members");
     expect(rebuilding).toContain("array data: rebuilding, 1 of 2 members, raid1, 42 %\n");
-    const waiting = withArray({ state: "inactive", awaitsStart: "safe" }, "inactive, no active member; start it");
-    expect(waiting).toContain("array data: inactive, no active member, raid1; start it\n");
+    const waiting = withArray(
+      { state: "inactive", active: 0, awaitsStart: "safe" },
+      "inactive, 0 of 2 members; start it",
+    );
+    expect(waiting).toMatch(/array data: inactive, 0 of 2 members, raid1\n[^]* fix: .*`cctl array start n1 data`/);
     expect(rebuilding + waiting).not.toContain("cctl disk");
   });
 

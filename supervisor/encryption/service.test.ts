@@ -55,7 +55,9 @@ test("an unreadable header is never reported as healthy", async () => {
   const luks = await fakeEncryptedSystem(oldKey);
   luks.headers.delete(devices.state);
   const { health } = await createTestStatusService(state, { encryption: startService(luks, "tpm") }).node();
-  expect(health.checks).toContainEqual({ name: "encryption", ok: false, message: "could not be read" });
+  expect(health.checks).toContainEqual(
+    expect.objectContaining({ name: "encryption", ok: false, message: "could not be read" }),
+  );
 });
 
 test("after a power loss at any call of a replacement, the key is exposed until the old one is gone", async () => {

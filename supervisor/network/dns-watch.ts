@@ -50,20 +50,19 @@ export function createDnsWatcher(watch: DnsWatchDependencies): CheckWatcher {
     hasResponse = responding.length > 0;
     if (hasResponse) {
       provenServers.value = proven.toSorted();
-      await provenServers.save();
       return [];
     }
     if (servers.length === 0 && (await hasCoreDnsPod())) return [CORE_DNS_PROBLEM];
     return proven.length > 0 || (await isEndpointUnresolved(document)) ? [describeDnsOutage(servers)] : [];
   }
 
-  const loop = createCheckWatcher(watch, {
+  return createCheckWatcher(watch, {
     read,
+    memory: provenServers,
     event: "network",
     describeRecovery: () => (hasResponse ? "DNS responds again" : undefined),
     pollMs: POLL_MS,
     recheckMs: RETRY_MS,
     failure: "failed to check the DNS servers",
   });
-  return { ...loop, watch: (signal) => provenServers.load().then(() => loop.watch(signal)) };
 }

@@ -9,6 +9,7 @@ import { CHECK_KINDS } from "../../api/checks/table.ts";
 import {
   type Watcher,
   type WatcherDependencies,
+  type WatcherMemory,
   createWatcher,
   createWatcherStateStore,
   recordWatcherEvents,
@@ -37,6 +38,8 @@ export interface CheckWatchOptions {
   readonly describeRecovery?: (problem: HealthProblem) => string | undefined;
   /** Returns the checks that the status lists even while they pass, once `read` has had a result. */
   readonly watched?: () => readonly CheckIdentity[];
+  /** What else the watch remembers. It is loaded before the first poll and saved after each one. */
+  readonly memory?: WatcherMemory;
   readonly pollMs: number | (() => number);
   /** The pause between polls while a fault is seen. The default is `pollMs`. */
   readonly recheckMs?: number;
@@ -93,8 +96,12 @@ export function createCheckWatcher(watch: WatcherDependencies, options: CheckWat
 
   const nextPauseMs = (): number =>
     (hasSuspects() ? recheckMs : undefined) ?? (typeof pollMs === "number" ? pollMs : pollMs());
+  const both: WatcherMemory = {
+    load: () => memory.load().then(() => options.memory?.load()),
+    save: () => memory.save().then(() => options.memory?.save()),
+  };
   return {
-    ...createWatcher(watch, { poll, memory, pollMs: nextPauseMs, failure, isSlow: true }),
+    ...createWatcher(watch, { poll, memory: both, pollMs: nextPauseMs, failure, isSlow: true }),
     healthProblems,
     watchedChecks: () => (hasResult ? (watched?.() ?? []) : []),
     observe,

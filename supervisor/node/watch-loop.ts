@@ -66,10 +66,12 @@ function parseWithSameShape<T>(empty: T, text: string): T {
   return typeof value === "object" && value !== null && hasSameShape ? (value as T) : empty;
 }
 
+export type WatcherMemory = Readonly<Record<"load" | "save", () => Promise<unknown>>>;
+
 interface WatchOptions {
   readonly poll: () => Promise<void>;
   /** State that is loaded before the first poll and saved after each one. */
-  readonly memory?: WatcherStateStore<unknown>;
+  readonly memory?: WatcherMemory;
   /** The pause after each poll. If undefined, the watch sleeps until it is woken. */
   readonly pollMs: number | (() => number) | undefined;
   /** An additional pause after each poll, which `wake` does not shorten. */

@@ -47,7 +47,13 @@ export interface NodeHealthInputs {
 type CheckResult = CheckIdentity & Partial<Omit<HealthProblem, "cause">> & { readonly cause?: string | undefined };
 
 const hasFailed = (result: CheckResult): result is HealthProblem => result.cause !== undefined;
-const toUnread = (subject: string): HealthProblem => ({ code: "unread", subject, cause: "could not be read" });
+/** These parts only report on the site, and nothing that a document declares depends on them. */
+const REPORTS: ReadonlySet<string> = new Set(["backup", "volume-backup", "disk health"]);
+const toUnread = (subject: string): HealthProblem => ({
+  code: REPORTS.has(subject) ? "report-unread" : "unread",
+  subject,
+  cause: "could not be read",
+});
 
 export function evaluateNodeHealth(inputs: NodeHealthInputs): Pick<NodeAnswer["health"], "verdict" | "checks"> {
   const { problems, diskMove, isInService, encryption } = inputs;

@@ -132,7 +132,7 @@ describe("status", () => {
     }).node();
     expect(storage.volumes).toEqual(volumes);
     expect(health.verdict).toBe("degraded");
-    expect(health.checks.filter(({ ok: isOk }) => !isOk)).toEqual([
+    expect(health.checks.filter(({ ok: isOk }) => !isOk)).toMatchObject([
       { name: "volume vault", ok: false, message: "locked; unlock it with `cctl luks unlock NODE vault`" },
       { name: "volume attic", ok: false, message: "the underlying device is missing" },
     ]);
@@ -290,7 +290,9 @@ test("a failing add-on makes a node degraded, and a pending one does not", async
   const web = { name: "web", state: "failing", problem: "no such chart" } as const;
   const failing = await createTestStatusService(state, { addons: () => [web] }).node();
   expect([failing.health.verdict, failing.addons]).toEqual(["degraded", [web]]);
-  expect(failing.health.checks).toContainEqual({ name: "add-on web", ok: false, message: "no such chart" });
+  expect(failing.health.checks).toContainEqual(
+    expect.objectContaining({ name: "add-on web", ok: false, message: "no such chart" }),
+  );
   const pending = await createTestStatusService(state, { addons: () => [{ name: "web", state: "pending" }] }).node();
   expect(pending.health.verdict).toBe("healthy");
 });
@@ -467,7 +469,7 @@ describe("addresses", () => {
     const addresses = async () => ["192.0.2.2"];
     const { verdict, failed } = await failedChecksWith({ addresses, ha: async () => ha });
     expect(verdict).toBe("degraded");
-    expect(failed).toEqual([
+    expect(failed).toMatchObject([
       {
         name: "virtual address",
         ok: false,

@@ -17,7 +17,9 @@ test("a node is degraded when the arrays cannot be read", async () => {
   };
   const { health } = await createTestStatusService(state, { collectors }).node();
   expect(health.verdict).toBe("degraded");
-  expect(health.checks).toContainEqual({ name: "arrays", ok: false, message: "could not be read" });
+  expect(health.checks).toContainEqual(
+    expect.objectContaining({ name: "arrays", ok: false, message: "could not be read" }),
+  );
 });
 
 test("a node is degraded when the certificates cannot be read", async () => {
@@ -29,5 +31,7 @@ test("a node is degraded when the certificates cannot be read", async () => {
   const { health } = await createTestStatusService(state, {
     host: { ...host, files: { ...host.files, list } },
   }).node();
-  expect(health.checks).toContainEqual({ name: "certificates", ok: false, message: "could not be read" });
+  expect(health.checks).toContainEqual(
+    expect.objectContaining({ name: "certificates", ok: false, message: "could not be read" }),
+  );
 });

@@ -8,5 +8,7 @@ test("reports each volume group until it has been activated", async () => {
   const host = fakeHost();
   expect(await findInactiveVolumeGroups(host, document)).toHaveLength(2);
   host.put("/run/corium-lvm/a", "");
-  expect(await findInactiveVolumeGroups(host, document)).toMatchObject([{ name: "volume group b" }]);
+  expect(await findInactiveVolumeGroups(host, document)).toMatchObject([
+    { code: "volume-group-inactive", subject: "b" },
+  ]);
 });

@@ -94,7 +94,11 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   });
   const arrays = createRaidArrayService({ ...daemon, ...ports("arrays.json") });
   const unlockRecord = encryption && createUnlockRecordWatcher({ host, state, paths, emit, encryption });
-  const balancerReach = createBalancerReachabilityWatcher({ ...ports("balancer-reach.json"), node });
+  const balancerReach = createBalancerReachabilityWatcher({
+    ...ports("balancer-reach.json"),
+    controllersPath: `${paths.runDir}/balancer-controllers.json`,
+    node,
+  });
   const datastoreType = () => (isController() ? document()?.storage.type : undefined);
   const etcd = createEtcdWatcher({ ...ports("etcd.json"), hasEtcd: () => datastoreType() === "etcd" });
   const datastore = createDatastoreWatcher({ ...ports("datastore.json"), type: datastoreType, etcd: etcd.health });
@@ -196,6 +200,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
         ownMachineWatches.ethernet,
         etcd,
         datastore,
+        ownMachineWatches.manifests,
         ownMachineWatches.membership,
         ownMachineWatches.restore,
         ownMachineWatches.kubeconfigs,

@@ -39,6 +39,7 @@ function worker() {
     host,
     state,
     node: () => ({ unit: "k0sworker" }),
+    controllersPath: "/run/corium/c.json",
     memoryPath: "/run/corium/b.json",
     emit: () => {},
   });

@@ -12,6 +12,8 @@ import { type CheckWatcher, createCheckWatcher } from "../node/check-watch.ts";
 import { createWatcherStateStore, recordWatcherEvents, type WatcherDependencies } from "../node/watch-loop.ts";
 
 export interface BalancerReachabilityDependencies extends WatcherDependencies<"baseline" | "operations"> {
+  /** The file that names the controllers for which k0s was restarted, so that a restart that did not help is not repeated. */
+  readonly controllersPath: string;
   /** Returns undefined unless the node is in service with a kubelet. */
   readonly node: () => { readonly unit: K0sUnitName } | undefined;
 }
@@ -28,9 +30,8 @@ export function createBalancerReachabilityWatcher(
   watch: BalancerReachabilityDependencies,
 ): BalancerReachabilityWatcher {
   const { host, state } = watch;
-  /** Holds the controllers for which k0s was restarted, so that a restart that did not help is not repeated. */
   const memory = createWatcherStateStore<{ readonly restartedFor?: string }>(
-    { host, memoryPath: `${watch.memoryPath}.restart` },
+    { host, memoryPath: watch.controllersPath },
     {},
   );
   let isReachable = false;
@@ -58,7 +59,6 @@ export function createBalancerReachabilityWatcher(
     if (unit === undefined || probed === undefined) return [];
     if (probed.ok) {
       memory.value = {};
-      await memory.save();
       return [];
     }
     const targets = await readNodeLocalLbBackends(host);
@@ -70,6 +70,7 @@ export function createBalancerReachabilityWatcher(
 
   const loop = createCheckWatcher(watch, {
     read,
+    memory,
     event: "balancer",
     describeRecovery: () => (isReachable ? "the node-local load balancer can reach a controller again" : undefined),
     pollMs: POLL_MS,
@@ -78,7 +79,6 @@ export function createBalancerReachabilityWatcher(
   });
   return {
     ...loop,
-    watch: (signal) => memory.load().then(() => loop.watch(signal)),
     async isDown() {
       const isDown = (await probeNodeLocalLb(host))?.ok === false;
       if (isDown && !loop.hasSuspects()) loop.wake();

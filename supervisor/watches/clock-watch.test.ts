@@ -26,8 +26,8 @@ function bootWith(verdict: string | undefined) {
 }
 
 test.each([
-  ["ahead 86400\n", /jumped ahead .* 1970-01-02.*the s key.*k0s waits.*backups are not deleted/, true],
-  ["restored 86400\n", /hardware clock read 1970-01-02.*the s key.*k0s waits/, false],
+  ["ahead 86400\n", /jumped ahead .* 1970-01-02.*k0s waits.*backups are not deleted.*the s key/, true],
+  ["restored 86400\n", /hardware clock read 1970-01-02.*k0s waits.*the s key/, false],
   ["restored 0\n", /no hardware clock/, false],
 ])("reports the verdict %j until an operator sets the clock", async (verdict, message, isPaused) => {
   const { host, inspect } = bootWith(verdict);

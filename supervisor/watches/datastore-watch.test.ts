@@ -35,12 +35,14 @@ test("warns at 80% of the quota, is unhealthy under the alarm, and reports each 
   fillFakeEtcd(etcd);
   const node = await poll();
   expect(node.health.verdict).toBe("unhealthy");
-  expect(node.health.checks).toContainEqual({
-    name: "datastore alarm",
-    ok: false,
-    message:
-      "etcd has reached its quota and refuses all writes (alarm NOSPACE); this member has 100 MiB of 100 MiB (100%), 10 MiB in use; run `cctl cluster defrag n1 n2`",
-  });
+  expect(node.health.checks).toContainEqual(
+    expect.objectContaining({
+      name: "datastore alarm",
+      ok: false,
+      message:
+        "etcd has reached its quota and refuses all writes (alarm NOSPACE); this member has 100 MiB of 100 MiB (100%), 10 MiB in use; run `cctl cluster defrag n1 n2`",
+    }),
+  );
   expect(formatPrometheusMetrics(node).match(/^corium_datastore.*/gm)).toEqual([
     'corium_datastore_size_bytes{type="etcd"} 104857600',
     'corium_datastore_in_use_bytes{type="etcd"} 10485760',

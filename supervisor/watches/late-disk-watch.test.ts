@@ -59,7 +59,9 @@ const bootPlain = () => boot("disk", "device: {serial: A}");
 test("names a missing disk, and starts its mount and k0s once when it appears", async () => {
   const node = bootPlain();
   expect(await node.timeOut()).toEqual([]);
-  expect(node.problems()).toEqual(["waiting for no model, serial A, 1 GiB; the node uses it once it appears"]);
+  expect(node.problems()).toEqual([
+    "waiting for no model, serial A, 1 GiB; check its cables and its power; the node uses it once it appears",
+  ]);
   expect(await node.poll("A", FILESYSTEM)).toEqual(K0S_UNITS);
   expect([await node.poll(), node.problems()]).toEqual([[], []]);
   expect(node.state.events.last().map(({ message }) => message)).toEqual([

@@ -126,7 +126,7 @@ function* checkSuccess({ command, cluster, file, output }: FinishedRun): Iterabl
   const result = /^cluster shop: .* the file(?:, but (.+) (?:is|are) degraded)?$/m.exec(output);
   if (result === null) yield "exit status 0 without a result";
   const named = new Set(result?.[1]?.split(", "));
-  const warned = new Set(output.match(/^m\d+(?=: warning: .*: failed$)/gm));
+  const warned = new Set(output.match(/^m\d+(?=: warning: .*: failed; )/gm));
   if (named.symmetricDifference(warned).size > 0) yield "the result does not name the machines with failed checks";
 }
 

@@ -4,6 +4,8 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { toFailedCheck } from "../../api/checks/report.ts";
+import { isCheckCode } from "../../api/checks/table.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { formatPrometheusMetrics } from "../../supervisor/server/metrics.ts";
 
@@ -63,16 +65,22 @@ function expectAlerts(metrics: string, alerts: readonly string[], minutes = 31):
     eval_time: `${minutes}m`,
     exp_samples: alerts.map((name) => ({ labels: `{alertname="Corium${name}",${TARGET_LABELS}}`, value: 1 })),
   };
-  const tests = [{ interval: "1m", input_series: series, promql_expr_test: [query] }];
+  runRuleTests([{ interval: "1m", input_series: series, promql_expr_test: [query] }], minutes > 60 ? "1h" : "1m");
+}
+
+function runRuleTests(tests: readonly object[], interval: string): void {
   const path = join(directory, "test.json");
-  writeFileSync(path, JSON.stringify({ rule_files: [RULES], evaluation_interval: minutes > 60 ? "1h" : "1m", tests }));
+  writeFileSync(path, JSON.stringify({ rule_files: [RULES], evaluation_interval: interval, tests }));
   const { exitCode, stderr } = Bun.spawnSync(["promtool", "test", "rules", path]);
   expect([exitCode, stderr.toString()]).toEqual([0, ""]);
 }
 
+const REJECTED = { code: "manifests-rejected", subject: "shop", cause: "no such kind" } as const;
+
 const CASES: [string, Partial<NodeAnswer>, string[]][] = [
   ["a healthy node just short of every threshold", {}, []],
   ["a failed check", { health: { ...healthy.health, checks: [{ name: "array a", ok: false }] } }, ["CheckFailing"]],
+  ["an urgent check", { health: { ...healthy.health, checks: [toFailedCheck(REJECTED)] } }, ["UrgentCheckFailing"]],
   ["a stopped k0s", { kubernetes: { ...kubernetes, active: false } }, ["KubernetesDown"]],
   ["a Node that is not Ready", { kubernetes: { ...kubernetes, nodeReady: false } }, ["NodeNotReady"]],
   ["a certificate with 29 days left", expiring({ "k0s server": 29 }), ["CertificateExpiring"]],
@@ -119,6 +127,33 @@ test("every rule has a case", () => {
   expect(new Set(names)).toEqual(
     new Set(["NodeDown", "VolumeNotBackedUp", ...CASES.flatMap(([, , alerts]) => alerts)]),
   );
+});
+
+test("an urgent alert fires at once, and has the fault's summary, its fix and its place in the reference", () => {
+  const check = toFailedCheck({ code: "balancer-stranded", subject: "k0sworker", cause: "refused" });
+  const metrics = formatPrometheusMetrics({ ...healthy, health: { ...healthy.health, checks: [check] } });
+  const [, labels] = /^corium_check_failure\{(.*)\} 1$/m.exec(metrics) ?? [];
+  const target = { cluster: "shop", node: "c1", instance: "192.0.2.1:7443" };
+  const series = `corium_check_failure{${TARGET_LABELS},instance="${target.instance}",${labels}}`;
+  const { name, code, summary, fix = "" } = check;
+  const expected = {
+    exp_labels: { ...target, check: name, code, summary, fix, urgent: "true", severity: "critical" },
+    exp_annotations: {
+      summary: "shop/c1: the node cannot reach any controller",
+      description: `Fix: ${fix.replace("NODE", target.instance)}.`,
+      runbook: "docs/reference/checks.md#balancer-stranded",
+    },
+  };
+  const alert = { eval_time: "0m", alertname: "CoriumUrgentCheckFailing", exp_alerts: [expected] };
+  runRuleTests([{ interval: "1m", input_series: [{ series, values: "1" }], alert_rule_test: [alert] }], "1m");
+});
+
+test("every alert's runbook is a page of the manual, or the entry of a check", () => {
+  const rules = readFileSync(RULES, "utf8").split("- alert:").slice(1);
+  for (const rule of rules) {
+    const [, page = "", code = "k0s-stopped"] = /runbook: ([^#\n]+)(?:#([a-z0-9-]+))?/.exec(rule) ?? [];
+    expect([readFileSync(join(RULES, "../../..", page), "utf8").length > 0, isCheckCode(code)]).toEqual([true, true]);
+  }
 });
 
 test("every alert's summary names the cluster and the node", () => {

@@ -139,7 +139,7 @@ test(
     await waitWhileServiceRuns(IS_CHECK_UNDERWAY);
     const { storage, health } = await status();
     expect(storage.arrays.map(({ state }) => state)).toEqual(["healthy", "checking"]);
-    expect(health.checks).toContainEqual({ name: "array data", ok: true });
+    expect(health.checks).toContainEqual(expect.objectContaining({ name: "array data", ok: true }));
     expect(await readEventMessages(/^array-scrubbed/)).toEqual([
       expect.stringContaining("finished scrubbing array system"),
     ]);

@@ -199,11 +199,13 @@ describe("encrypted volumes", () => {
       "running with vault locked and attic open",
       (node) => stateOf(node, "vault") === "locked" && stateOf(node, "attic") === "open",
     );
-    expect(locked.health.checks).toContainEqual({
-      name: "volume vault",
-      ok: false,
-      message: "locked; unlock it with `cctl luks unlock NODE vault`",
-    });
+    expect(locked.health.checks).toContainEqual(
+      expect.objectContaining({
+        name: "volume vault",
+        ok: false,
+        message: "locked; unlock it with `cctl luks unlock NODE vault`",
+      }),
+    );
     // The boot must finish. A failed unit makes the system degraded, but a unit whose device timed out does not.
     const settled = "systemctl is-system-running --wait";
     expect((await shell.run(settled, 900_000)).stdout).toMatch(/^(degraded|running)\n$/);

@@ -348,7 +348,7 @@ test(
     await Bun.sleep(STATUS_CACHE_MAX_AGE_MS);
     const { checks } = (await readFullStatus("n14")).health;
     const k0s = { name: "k0s", ok: false, message: expect.stringContaining("it cannot start without overlay wg0") };
-    expect(checks).toContainEqual(k0s);
+    expect(checks).toContainEqual(expect.objectContaining(k0s));
     await runOn(14, `cp /var/lib/away/*wg0.netdev ${kept}/ && cp -p /var/lib/away/*wg0.netdev /etc/systemd/network/`);
     await runOn(14, "chown root:systemd-network /etc/systemd/network/*wg0.netdev && networkctl reload");
     await until("the overlay is reported as up", async () => (await readOverlay())?.up, WAIT);

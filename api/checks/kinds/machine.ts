@@ -1,6 +1,8 @@
 /** Lists the health checks of the machine, its state and its backups. */
 import type { CheckKind } from "../kind.ts";
 
+const UNREAD_SUMMARY = "the state of {subject} is unknown";
+const UNREAD_FIX = "try again; if this lasts, see `cctl logs NODE` for a disk or a program that does not respond";
 const BACKUP_FIX = "run `cctl backup run NODE` to create a backup now";
 
 export const MACHINE_CHECK_KINDS = {
@@ -44,10 +46,22 @@ export const MACHINE_CHECK_KINDS = {
     meaning: "A part of the status could not be read in time, so its health is unknown.",
     severity: "degraded",
     rank: "warning",
-    summary: "the state of {subject} is unknown",
-    fix: "try again; if this lasts, see `cctl logs NODE` for a disk or a program that does not respond",
+    summary: UNREAD_SUMMARY,
+    fix: UNREAD_FIX,
     graceMs: 0,
     apply: "if-new",
+    area: "logs",
+    hasBareMessage: true,
+  },
+  "report-unread": {
+    name: "{subject}",
+    meaning: "The state of the backups or the SMART data of the disks could not be read in time.",
+    severity: "degraded",
+    rank: "warning",
+    summary: UNREAD_SUMMARY,
+    fix: UNREAD_FIX,
+    graceMs: 0,
+    apply: "never",
     area: "logs",
     hasBareMessage: true,
   },
