@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import { ETHERNET_SETTINGS_FILE, renderEthernetSettings } from "../../render/ethernet.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { applyEthernetSettings } from "./ethernet.ts";
+import { applyEthernetSettings, parseEnabledFlags } from "./ethernet.ts";
 
 const parse = (links: string) => parseDocument(`role: single\nlinks: ${links}\n`, { nowMs: 0 });
 
@@ -17,6 +17,11 @@ test("a bond or a bridge stands for its physical members, and a VLAN has none", 
     "[{ match: eno1, dhcp4: true }, { name: v7, vlan: { link: eno1, id: 7 }, disableEEE: true }]",
   );
   expect(findings).toMatchObject([{ severity: "error", message: "this link has no physical interface of its own" }]);
+});
+
+test("an offload for FCoE that cannot be turned off does not count as on", () => {
+  const output = "tx-checksumming: on\n\ttx-checksum-fcoe-crc: on [fixed]\n\ttx-checksum-sctp: on [fixed]\n";
+  expect(parseEnabledFlags(output, "tx")).toEqual(["tx-checksum-sctp"]);
 });
 
 test("turns EEE off once and back on, and reports an offload that the driver keeps on", async () => {

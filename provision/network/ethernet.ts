@@ -47,7 +47,8 @@ export function parseEnabledFlags(output: string, feature: EthernetFeature): rea
     return status === undefined ? undefined : status === "enabled" ? ["eee"] : [];
   }
   const block = new RegExp(`^${OFFLOAD_HEADINGS[feature]}: .*(?:\n\t.*)*`, "m").exec(output)?.[0].split("\n");
-  const flags = block?.length === 1 ? block : block?.slice(1);
+  // Intel's 10 GbE drivers never turn off their offloads for FCoE, which no IP packet uses.
+  const flags = block?.length === 1 ? block : block?.slice(1).filter((line) => !line.includes("fcoe"));
   return flags?.flatMap((line) => /^\t?(\S+): (?:on|off \[requested on\])/.exec(line)?.[1] ?? []);
 }
 
