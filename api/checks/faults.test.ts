@@ -70,7 +70,7 @@ test.each<[string, string, CheckCode, string?]>([
   ["etcd quorum", "1 of 3 members up, quorum lost (needs 2)", "etcd-quorum-lost"],
   ["etcd member n3", "n3 (192.0.2.3) has not responded; 2 of 3 members up; |start it", "etcd-member-down", "n3"],
   ["backup", "the last run failed at 2027-01-01T00:00:00Z: full; |run `cctl backup run NODE`", "backup-failed"],
-])("recognizes an older node's check %s: %s", (name, text, code, subject = undefined) => {
+])("recognizes an older node's check %s: %s", (...[name, text, code, subject]) => {
   const [cause = "", fix] = text.split(/[;:] \|/);
   const expected = { name, code, subject, cause, fix: fix ?? formatFix({ code, subject, cause }) };
   expect(read({ name, ok: false, message: text.replace("|", "") })).toMatchObject([expected]);

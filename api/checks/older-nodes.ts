@@ -78,7 +78,7 @@ const PATTERNS: readonly (readonly [RegExp, CheckCode])[] = [
 
 /** These messages give their advice in the clauses from the first one that begins like this. */
 const ADVICE =
-  /; (?=`cctl |(?:run|see|check|set|provide|restore|restart|start|unlock|load|create|replace|reboot|renew|rejoin|back up|find|for the reason|if its join|this node has the (?:newer|original)|the node (?:uses|keeps)|it is in memory)\b)|: (?=run `|reset it|(?:confirm or )?correct it)/;
+  /; (?=`|(?:run|see|check|set|provide|restore|restart|start|unlock|load|create|replace|reboot|renew|rejoin|back up|find|for the reason|if its join|this node has the (?:newer|original)|the node (?:uses|keeps)|it is in memory)\b)|: (?=run `|reset it|(?:confirm or )?correct it)/;
 
 export function recognizeOlderCheck(
   { name, message }: { readonly name: string; readonly message: string },

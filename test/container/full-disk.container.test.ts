@@ -42,7 +42,9 @@ step("after a reboot with no space at all, status and events name the cause", as
   await node.cut();
   await node.start();
   await eventually("the event", async () => (await cctl("events n1")).includes("/var is full"));
-  expect(await cctl("status n1")).toMatch(/space \/var: full.*cctl disk usage n1.*cctl disk release-reserve n1/);
+  expect(await cctl("status n1")).toMatch(
+    /space \/var: full.*\n +fix: .*cctl disk usage n1.*cctl disk release-reserve n1/,
+  );
   expect(await cctl("disk usage n1")).toMatch(/PATH\n.* volume +\/srv\/hog\n/);
   expect(await cctl("disk usage n1 /srv/hog")).toContain("/srv/hog/a\n");
 });

@@ -109,7 +109,9 @@ test(
   async () => {
     const vm = await powerOn(SECOND_UUID);
     await expectServicesHeld(vm);
-    expect(await operator.must(["status", "node"], WAIT_MS)).toMatch(/board: .*cctl nodes confirm-hardware.*--clone/);
+    expect(await operator.must(["status", "node"], WAIT_MS)).toMatch(
+      /board: .*\n +fix: .*cctl nodes confirm-hardware.*--clone/,
+    );
     const health = await operator.cctl(["health", "node"], WAIT_MS);
     expect([health.exitCode === 0, health.stdout + health.stderr]).toEqual([
       false,

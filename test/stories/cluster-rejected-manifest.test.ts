@@ -16,7 +16,7 @@ test("every command fails while k0s rejects a manifest of the file", async () =>
   machine.programs.set("journalctl", k0s.stacks.journalctl);
   const ports = { host: machine, state, emit() {}, memoryPath: "/run/m.json", stateDir: "/var/lib/corium" };
   const watch = createManifestStackReconciler({ ...ports, stacks: () => ["site"], isController: () => true });
-  const { recent } = services.status;
+  const recent = services.status.recent.bind(services.status);
   // Story nodes run no watches, so the manifest watch polls whenever the status is read.
   spyOn(services.status, "recent").mockImplementation(async () => {
     await watch.round();
