@@ -96,7 +96,7 @@ groups:
 
       - alert: CoriumNodePressure
         expr: corium_node_pressure == 1
-        for: 5m
+        for: 1m
         labels: { severity: warning }
         annotations:
           summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: The kubelet reports {{ $labels.condition }}"
