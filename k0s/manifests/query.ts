@@ -83,6 +83,12 @@ export async function readStackModifiedMs(host: Host, stack: string): Promise<nu
   return Math.max(0, ...stats.map((stat) => (stat.ok ? (stat.value?.mtimeMs ?? 0) : 0)));
 }
 
+/** Returns a text that changes whenever one of a stack's files is written, added or removed. */
+export async function readStackVersion(host: Host, stack: string): Promise<string> {
+  const stats = await Promise.all((await yamlFiles(host, stack)).map((path) => host.files.stat(path)));
+  return stats.map((stat) => (stat.ok ? `${stat.value?.mtimeMs} ${stat.value?.sizeBytes}` : "")).join();
+}
+
 /**
  * Makes k0s retry a stack by rewriting its first file unchanged, because k0s reapplies a stack only when a file
  * changes.

@@ -5,6 +5,8 @@
  */
 import { getValueAtPath } from "../../config/path.ts";
 import { listPodClaims } from "../volumes/pod-claims.ts";
+import { findPodCause } from "./cause.ts";
+import { conditionOf, listAt, textAt, timeAt } from "./fields.ts";
 
 /** The few fields kept of each Kubernetes object, so that listing a large cluster needs little memory. */
 interface ObjectSummary {
@@ -78,21 +80,6 @@ export interface MissingWorkload {
 export const missingWorkloadKey = ({ id, isPartial }: MissingWorkload): string =>
   isPartial === true ? `${id} (partly)` : id;
 
-function textAt(object: unknown, ...path: readonly string[]): string | undefined {
-  const value = getValueAtPath(object, path);
-  return typeof value === "string" ? value : undefined;
-}
-
-function listAt(object: unknown, ...path: readonly string[]): readonly unknown[] {
-  const value = getValueAtPath(object, path);
-  return Array.isArray(value) ? value : [];
-}
-
-const timeAt = (object: unknown, ...path: readonly string[]): number => Date.parse(textAt(object, ...path) ?? "") || 0;
-
-const conditionOf = (object: unknown, type: string): unknown =>
-  listAt(object, "status", "conditions").find((condition) => textAt(condition, "type") === type);
-
 function summarize(kind: string, object: unknown): ObjectSummary {
   const namespace = textAt(object, "metadata", "namespace");
   const idOf = (ofKind = "", name = ""): string => `${ofKind} ${namespace === undefined ? "" : `${namespace}/`}${name}`;
@@ -128,14 +115,13 @@ export function summarizePod(pod: unknown): PodSummary {
   const containers = listAt(pod, "status", "containerStatuses");
   const hasEnded = ["Succeeded", "Failed"].includes(textAt(pod, "status", "phase") ?? "");
   const isLeaving = textAt(pod, "metadata", "deletionTimestamp") !== undefined;
-  const waiting = containers.flatMap((each) => textAt(each, "state", "waiting", "reason") ?? []);
   return {
     ...summary,
     node: textAt(pod, "spec", "nodeName"),
     isExpected: !hasEnded && !isLeaving && summary.owner?.startsWith("Job ") !== true,
     isReady: textAt(conditionOf(pod, "Ready"), "status") === "True",
     startedAtMs: Math.max(0, ...containers.map((each) => timeAt(each, "state", "running", "startedAt"))),
-    reason: textAt(conditionOf(pod, "PodScheduled"), "reason") ?? waiting[0] ?? "not ready",
+    reason: findPodCause(pod).text,
     claims: listPodClaims(pod),
   };
 }

@@ -21,10 +21,12 @@ export async function listAllPages<T>(
   host: Host,
   path: string,
   summarize: (item: unknown) => T,
+  selectors: { readonly labelSelector?: string; readonly fieldSelector?: string } = {},
 ): Promise<Result<T[], AppError>> {
   const summaries: T[] = [];
+  const first = `${path}?${new URLSearchParams({ limit: "100", ...selectors }).toString()}`;
   for (let query = ""; ;) {
-    const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, `${path}?limit=100${query}`, PAGE);
+    const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, `${first}${query}`, PAGE);
     if (response === undefined) return fail("kubernetes", `${ADMIN_KUBECONFIG_PATH} is missing or invalid`);
     if (!response.ok) return response;
     const { status, body } = response.value;

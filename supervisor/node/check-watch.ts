@@ -22,6 +22,11 @@ export interface HealthSource {
   readonly watchedChecks?: () => readonly CheckIdentity[];
 }
 
+export interface CheckReading extends HealthProblem {
+  /** True if the fault may be over. Its grace period goes on and a failed check stays, but no check begins to fail. */
+  readonly isSubsiding?: boolean;
+}
+
 export interface CheckWatcher extends Watcher, HealthSource {
   /** Takes a reading that was made between polls. */
   readonly observe: (problems: readonly HealthProblem[]) => void;
@@ -31,7 +36,7 @@ export interface CheckWatcher extends Watcher, HealthSource {
 
 export interface CheckWatchOptions {
   /** Returns the faults that exist now, or undefined if that is unknown, which keeps the last result. */
-  readonly read: () => Promise<readonly HealthProblem[] | undefined>;
+  readonly read: () => Promise<readonly CheckReading[] | undefined>;
   /** The kind of the events. */
   readonly event: string;
   /** Returns the event for the end of a fault, or undefined if it needs none. */
@@ -68,15 +73,16 @@ export function createCheckWatcher(watch: WatcherDependencies, options: CheckWat
     memory.value.flatMap(({ problem, isReported }) => (isReported ? problem : []));
   const hasSuspects = (): boolean => memory.value.length > 0;
 
-  function observe(problems: readonly HealthProblem[]): void {
+  function observe(problems: readonly CheckReading[]): void {
     const nowMs = watch.host.clock.monotonicMs();
     const before = healthProblems();
     hasResult = true;
     // The memory changes first, because a node whose disk refuses writes cannot record the events.
-    memory.value = problems.map((problem) => {
+    memory.value = problems.map(({ isSubsiding = false, ...problem }) => {
       const { sinceMs = nowMs, isReported = false } =
         memory.value.find((seen) => isSameCheck(seen.problem, problem)) ?? {};
-      return { problem, sinceMs, isReported: isReported || nowMs - sinceMs >= CHECK_KINDS[problem.code].graceMs };
+      const isDue = !isSubsiding && nowMs - sinceMs >= CHECK_KINDS[problem.code].graceMs;
+      return { problem, sinceMs, isReported: isReported || isDue };
     });
     const begun = healthProblems().filter((problem) => !before.some((each) => isSameFault(each, problem)));
     const ended = before.filter((problem) => !problems.some((each) => isSameCheck(each, problem)));

@@ -118,6 +118,7 @@ export function createDaemonServices(start: DaemonStart) {
     bootstrap,
     diskMove,
     addons: watches.addons.addons,
+    workloads: watches.workloads.report,
     etcd: watches.etcd.health,
     datastore: watches.datastore.datastore,
     healthProblems: watches.healthProblems,

@@ -95,6 +95,8 @@ export interface NodeStatusDependencies extends Partial<HealthSource> {
   readonly encryption?: Pick<SystemEncryptionService, "status"> | undefined;
   /** Returns the state of the cluster's add-ons from the add-on watch. */
   readonly addons?: () => NodeAnswer["addons"];
+  /** Returns the workloads that are not ready from the workload watch. */
+  readonly workloads?: () => NodeAnswer["workloads"];
   /** Returns the etcd members from the etcd watch. */
   readonly etcd?: () => NodeAnswer["etcd"];
   readonly datastore?: () => NodeAnswer["datastore"];
@@ -241,6 +243,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const nowMs = host.clock.nowMs();
     const phase = phaseOf(bootstrap);
     const addons = input.addons?.() ?? [];
+    const workloads = input.workloads?.();
     // An overlay address never counts as lost. A down overlay has its own check, and a DHCP reservation would not help.
     const overlayAddresses = overlay.flatMap((each) => each.addresses.map((cidr) => cidr.split("/")[0] ?? ""));
     const etcd = input.etcd?.();
@@ -324,6 +327,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       ...(ha === undefined ? {} : { ha }),
       ...(handover === undefined ? {} : { handover }),
       ...(addons.length === 0 ? {} : { addons }),
+      ...(workloads && { workloads }),
       ...(backup && { backup: backup.standing }),
       ...(volumeBackup && { volumeBackup }),
       config: {

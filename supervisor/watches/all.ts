@@ -52,6 +52,7 @@ import { createStageWatcher } from "../volume-backup/stage-cleanup.ts";
 import { createUpsWatcher } from "./ups-watch.ts";
 import { createVipInterfaceWatcher } from "./vip-interface-watch.ts";
 import { createVipWatcher } from "./vip-watch.ts";
+import { createWorkloadWatcher } from "./workload-watch.ts";
 import { type Watcher, recordWatcherEvents } from "../node/watch-loop.ts";
 
 type DaemonDependencies = CniHandoverWatchDependencies &
@@ -103,6 +104,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   const etcd = createEtcdWatcher({ ...ports("etcd.json"), hasEtcd: () => datastoreType() === "etcd" });
   const datastore = createDatastoreWatcher({ ...ports("datastore.json"), type: datastoreType, etcd: etcd.health });
   const space = createSpaceWatcher({ ...ports("space.json"), document: inServiceDocument });
+  const addons = createAddonWatcher({ ...ports("addons.json"), isController });
   const ownMachineWatches = {
     space,
     missingVolumes: createMissingVolumeWatcher({ host, state, emit, document, node }),
@@ -154,7 +156,13 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     membership: createNodeMembershipWatcher({ ...ports("membership.json"), node, onPressure: space.reportPressure }),
     labels: createLabelsWatcher({ host, state, emit, document: inServiceDocument }),
     kubeconfigs: createKubeconfigWatcher({ host, state, emit, store: createGrantStore(host), isController }),
-    addons: createAddonWatcher({ ...ports("addons.json"), isController }),
+    addons,
+    workloads: createWorkloadWatcher({
+      ...ports("workloads.json"),
+      document: inServiceDocument,
+      stacks,
+      addons: addons.addons,
+    }),
     unfinishedJoins: createUnfinishedJoinWatcher({ ...ports("half-members.json"), mayHavePeers }),
     etcd,
     datastore,
@@ -195,7 +203,8 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     wake: (): void =>
       [
         config,
-        ownMachineWatches.addons,
+        addons,
+        ownMachineWatches.workloads,
         ownMachineWatches.dns,
         ownMachineWatches.ethernet,
         etcd,

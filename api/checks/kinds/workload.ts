@@ -1,7 +1,74 @@
 /** Lists the health checks of what runs in the cluster. */
 import type { CheckKind } from "../kind.ts";
 
+/** With one poll a minute, this leaves time for an alert to fire within five minutes. */
+const GRACE_MS = 120_000;
+
+const WORKLOAD_DOWN = {
+  name: "workload {subject}",
+  severity: "degraded",
+  fix: "see the details with `kubectl describe pods` and `kubectl events` in its namespace",
+  graceMs: GRACE_MS,
+  area: "status",
+} as const;
+
 export const WORKLOAD_CHECK_KINDS = {
+  "workloads-unknown": {
+    name: "workloads",
+    meaning: "k0s is active, but the controller cannot list the cluster's workloads.",
+    severity: "degraded",
+    rank: "datastore",
+    summary: "the Kubernetes API does not respond",
+    fix: "see why in `cctl logs NODE --unit k0scontroller`, then run `cctl restart NODE k0scontroller`",
+    graceMs: GRACE_MS,
+    apply: "always",
+    area: "logs",
+    isSentence: true,
+  },
+  "control-plane-stopped": {
+    name: "control plane {subject}",
+    meaning: "The controller manager or the scheduler has stopped, so no pod is replaced and statuses go stale.",
+    severity: "degraded",
+    rank: "kubelet",
+    summary: "a part of Kubernetes ({subject}) is not running",
+    fix: "see why in `cctl logs NODE --unit k0scontroller --grep {subject}`, then run `cctl restart NODE k0scontroller`",
+    graceMs: GRACE_MS,
+    apply: "always",
+    area: "logs",
+  },
+  "system-workload-down": {
+    ...WORKLOAD_DOWN,
+    meaning: "A workload of k0s itself, such as the CNI, kube-proxy or CoreDNS, is missing or has too few pods ready.",
+    rank: "system-workload",
+    summary: "a part of Kubernetes ({subject}) is not ready",
+    apply: "always",
+  },
+  "workload-down": {
+    ...WORKLOAD_DOWN,
+    meaning: "A workload of an add-on, of `manifests` or of `volumes` is missing or has too few pods ready.",
+    rank: "workload",
+    summary: "the application {subject} is not ready",
+    apply: "always",
+  },
+  "labeled-workload-down": {
+    ...WORKLOAD_DOWN,
+    meaning: "A workload that the label `corium/health=include` selects has too few pods ready.",
+    rank: "workload",
+    summary: "the application {subject} is not ready",
+    apply: "never",
+  },
+  "more-workloads-down": {
+    name: "more workloads",
+    meaning: "More than ten workloads are not ready. The others have no check of their own.",
+    severity: "degraded",
+    rank: "workload",
+    summary: "more applications are not ready",
+    fix: "list them with `kubectl get pods -A`",
+    graceMs: 0,
+    apply: "never",
+    area: "status",
+    isSentence: true,
+  },
   "addon-failing": {
     name: "add-on {subject}",
     meaning: "Helm or k0s has failed to install, upgrade or uninstall an add-on.",

@@ -1,4 +1,4 @@
-/** Waits until every machine that was not skipped is healthy and matches the file. */
+/** Waits until every machine that was not skipped is healthy and matches the file, and the workloads are ready. */
 import { formatRunningWorkload } from "../../../api/messages/restored-workload.ts";
 import type { NodeAnswer } from "../../../api/wire.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
@@ -7,7 +7,7 @@ import { pollUntil } from "../../../lib/wait/poll.ts";
 import { printRestoredGrants } from "../../actions/restored-grants.ts";
 import { waitForRestoredWorkload } from "../../commands/restore/wait.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
-import { escapeControlChars } from "../../output/printable.ts";
+import { escapeControlChars, formatShortDuration } from "../../output/printable.ts";
 import {
   longestAddonTimeoutMs,
   canRunPods,
@@ -16,6 +16,7 @@ import {
   type HealthEvaluation,
   evaluateMachineHealth,
 } from "../../documents/health.ts";
+import { evaluateWorkloads, withoutWorkloadChecks } from "../../documents/workloads.ts";
 import type { ClusterPlan, PlannedMachine } from "../model.ts";
 import { type ApplySession, findCurrentClient, interruptedFailure } from "../session.ts";
 
@@ -32,14 +33,17 @@ export async function verifyMachines(
 ): Promise<Result<readonly string[], AppError>> {
   const { context, changes, report, initialStatuses, request, waitMs } = session;
   const runsPods = canRunPods(plan.machines);
+  const machines = new Set(plan.machines.map(({ label }) => label.toLowerCase()));
   const statuses = new Map<string, NodeAnswer>();
   const evaluate = ({ label, document }: PlannedMachine, status: NodeAnswer): HealthEvaluation => {
     statuses.set(label, status);
-    const health = evaluateMachineHealth(status, { before: initialStatuses.get(label), document, skip: request.skip });
+    const expectations = { before: initialStatuses.get(label), document, skip: request.skip };
+    const health = evaluateMachineHealth(runsPods ? withoutWorkloadChecks(status) : status, expectations);
+    const workloads = evaluateWorkloads(status, { runsPods, machines });
     const addons = evaluateAddons({ status, document }, runsPods);
     return {
-      problems: [...new Set([...health.problems, ...addons.problems])],
-      warnings: [...health.warnings, ...addons.warnings],
+      problems: [...new Set([...health.problems, ...addons.problems, ...workloads.problems])],
+      warnings: [...health.warnings, ...addons.warnings, ...workloads.warnings],
     };
   };
   const startedMs = context.clock.monotonicMs();
@@ -52,6 +56,7 @@ export async function verifyMachines(
     plan.machines.filter((one) => results.get(one)?.problems.length !== 0);
   const addonTimeoutsMs = plan.machines.map(({ document }) => longestAddonTimeoutMs(document));
   const timeoutMs = changes.isEmpty() ? waitMs : Math.max(waitMs, SETTLE_TIMEOUT_MS, ...addonTimeoutsMs);
+  const wait = formatShortDuration(timeoutMs / 1000).replace(/(?<=\D)0\D$/, "");
   await pollUntil(context.clock, { ...POLLING, timeoutMs, signal: context.io.signal }, async () => {
     await mapConcurrently(listFailing(), async (one) => {
       const response = await findCurrentClient(session, one).get("/v1/node");
@@ -60,7 +65,7 @@ export async function verifyMachines(
         : { problems: [formatErrorOnOneLine(response.error)], warnings: [] };
       results.set(one, result);
       if (result.problems[0] !== undefined && !isWaitingInVain())
-        report(one.label, `waiting for it to be healthy: ${result.problems[0]}`);
+        report(one.label, `waiting up to ${wait} for it to be healthy: ${result.problems[0]}`);
     });
     return listFailing().length === 0 || isWaitingInVain();
   });
