@@ -58,3 +58,10 @@ test("never reports a disk without a SMART verdict as passed", () => {
   expect(parsed({}, 2)).toBe("no-answer");
   expect(parseSmartctl({ exitCode: null, stdout: '{"smart_st' })).toBe("no-answer");
 });
+
+test("a disk in standby is asleep, but one that fails the query of its power mode is not", () => {
+  const inMode = (mode: string) =>
+    parsed({ smartctl: { messages: [{ string: `Device is in ${mode} mode, exit(3)`, severity: "information" }] } }, 3);
+  expect(["STANDBY", "STANDBY (OS)", "STANDBY BY TIMER"].map(inMode)).toEqual(["asleep", "asleep", "asleep"]);
+  expect(inMode("SLEEP")).toBe("no-answer");
+});

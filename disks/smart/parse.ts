@@ -25,10 +25,12 @@ export interface SmartReading {
 export type SmartSilence = "unsupported" | "asleep" | "no-answer";
 
 /**
- * The exit code that `--nocheck` tells smartctl to use for a sleeping disk. No real failure produces it, because bit 0
+ * The exit code that `--nocheck` tells smartctl to use for a sleeping disk. It is not one of smartctl's own, because bit 0
  * means a bad command line and never appears with other bits.
  */
 export const SMARTCTL_EXIT_ASLEEP = 3;
+/** smartctl takes a failed query of the power mode for the mode SLEEP. An idle disk enters only STANDBY by itself. */
+const POWER_MODE_QUERY_FAILED = "Device is in SLEEP mode";
 
 const count = z.number().optional().catch(undefined);
 const errors = z.object({ total_uncorrected_errors: count }).optional();
@@ -84,7 +86,8 @@ const NVME_TEMPERATURE = 0b10;
  * entries also set.
  */
 export function parseSmartctl(result: Pick<ExecResult, "exitCode" | "stdout">): SmartReading | SmartSilence {
-  if (result.exitCode === SMARTCTL_EXIT_ASLEEP) return "asleep";
+  if (result.exitCode === SMARTCTL_EXIT_ASLEEP)
+    return result.stdout.includes(POWER_MODE_QUERY_FAILED) ? "no-answer" : "asleep";
   const report = outputSchema.safeParse(parseJson(result.stdout)).data;
   if (report === undefined) return "no-answer";
   if (report.smart_status === undefined) return isUnsupported(report) ? "unsupported" : "no-answer";
