@@ -306,3 +306,31 @@ testNeeding(["network namespaces"], "TCP keepalive ends a request whose node has
   expect(error.code).toBe("unreachable");
   expect(error.message).not.toContain("has not responded for 2 min");
 });
+
+testNeeding(["network namespaces"], "only a machine that is up is said to refuse the connection", async () => {
+  const lan = await createTestLan();
+  try {
+    await lan.addHost("192.0.2.10");
+    await runIpCommands(lan.laptop, ["route add unreachable 203.0.113.0/24", "route add throw 198.51.100.0/24"]);
+    const script = `const { openNodeConnection } = await import(${JSON.stringify(join(import.meta.dir, "connection.ts"))});
+      const { probeApiServer } = await import(${JSON.stringify(join(import.meta.dir, "probe-api-server.ts"))});
+      const limits = { timeoutMs: 60_000, signal: new AbortController().signal };
+      const hosts = ["192.0.2.10", "192.0.2.77", "203.0.113.1", "198.51.100.1"];
+      const results = await Promise.all([
+        ...hosts.map((host) => openNodeConnection({ address: { host, port: 7443 }, ...limits })),
+        probeApiServer({ server: "https://203.0.113.1:6443", ...limits }),
+      ]);
+      console.log(JSON.stringify(results.map(({ error }) => error.message)));`;
+    // The proxy would refuse every connection.
+    const argv = [...lan.laptop, "env", "HTTPS_PROXY=http://192.0.2.10:1", process.execPath, "-e", script];
+    expect(JSON.parse(await runProgramOrThrow(argv))).toEqual([
+      "192.0.2.10:7443 refused the connection",
+      expect.stringMatching(/^192.0.2.77:7443 (did not respond|is unreachable: no route to host)$/),
+      "203.0.113.1:7443 is unreachable: no route to host",
+      "198.51.100.1:7443 is unreachable: this machine has no route to its network",
+      "connect EHOSTUNREACH 203.0.113.1:6443",
+    ]);
+  } finally {
+    await lan.close();
+  }
+});

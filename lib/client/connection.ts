@@ -13,6 +13,7 @@ import type { Secret } from "../core/secret.ts";
 import { fingerprintOfDer } from "../pki/fingerprint.ts";
 import { LOCKED_NODE_CERTIFICATE_NAME } from "../pki/unlock-identity.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../core/node-address.ts";
+import { correctConnectError } from "./connect-error.ts";
 import { type NodeHttpRequest, type NodeHttpResponse, describeFailure, runCall } from "./exchange.ts";
 import { PROBE_TIMEOUT_MS, SILENCE_LIMIT_MS, waitUntilNodeIsGone } from "./liveness.ts";
 
@@ -87,7 +88,8 @@ export async function openNodeConnection(options: NodeConnectOptions): Promise<R
     if (!result.ok) socket.destroy();
     opened.resolve(result);
   };
-  const onError = (error: Error): void => give({ ok: false, error: describeFailure(error, where) });
+  const onError = (error: Error): void =>
+    void correctConnectError(error, address).then((cause) => give(err(describeFailure(cause, where))));
   const interrupt = (): void => give(fail("interrupted", "interrupted"));
   const expire = (): void =>
     give(

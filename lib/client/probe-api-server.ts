@@ -7,6 +7,7 @@ import type { ApiServerProbe, ApiServerProbeRequest } from "../core/api-server-p
 import { type AppError, fail } from "../core/app-error.ts";
 import type { NodeApiEndpoint } from "../core/node-address.ts";
 import { type Result, ok } from "../core/result.ts";
+import { correctConnectError } from "./connect-error.ts";
 import { openProxyTunnel, requestHttpStatus } from "./proxy-tunnel.ts";
 
 const DEFAULT_PORTS: Readonly<Record<string, number>> = { "http:": 80, "https:": 443, "socks5:": 1080 };
@@ -19,7 +20,8 @@ export const probeApiServer: ApiServerProbe = async (request) => {
   if (signal.aborted) return fail("interrupted", "interrupted");
   const sockets: Socket[] = [];
   const outcome = Promise.withResolvers<Result<void, AppError>>();
-  const onError = (thrown: unknown): void => outcome.resolve(fail("unreachable", describeFailure(thrown)));
+  const onError = (thrown: unknown): void =>
+    outcome.resolve(describeFailure(thrown).then((message) => fail("unreachable", message)));
   const interrupt = (): void => outcome.resolve(fail("interrupted", "interrupted"));
   const timer = setTimeout(() => onError(new Error(`no response within ${timeoutMs / 1000} s`)), timeoutMs);
   signal.addEventListener("abort", interrupt);
@@ -89,7 +91,9 @@ const endpointOf = ({ hostname, port, protocol }: URL): NodeApiEndpoint => ({
 const serverNameOption = (name: string): { servername?: string } => (isIP(name) === 0 ? { servername: name } : {});
 
 /** An error for a name with several addresses has a code but no message. */
-function describeFailure(thrown: unknown): string {
+async function describeFailure(thrown: unknown): Promise<string> {
   if (!(thrown instanceof Error)) return String(thrown);
+  const { address, port } = thrown as { readonly address?: string; readonly port?: number };
+  if (address && port) return (await correctConnectError(thrown, { host: address, port })).message;
   return thrown.message === "" && "code" in thrown ? String(thrown.code) : thrown.message;
 }
