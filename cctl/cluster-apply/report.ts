@@ -8,15 +8,13 @@ import { withChangeRecord } from "../engine/execute.ts";
 import type { Known } from "../engine/model.ts";
 import { type ReportedMachine, type RunSummary, buildRunReport } from "../engine/report.ts";
 import { mapConcurrently, queryWithDeadline } from "../nodes/many-nodes.ts";
+import { LIST_DEADLINE } from "../nodes/query-nodes.ts";
 import { printJsonOrYaml } from "../shell/print-response.ts";
 import { withUnsavedNode } from "../store/store.ts";
 import { type ClusterPlan, type PlannedMachine, isNamedIn, listSkippedMachines, listUnlistedMembers } from "./model.ts";
 import { describeTrust, isPlanRefused, listDroppedPeers, listSteps, toLines } from "./output.ts";
 import { toRestoreJson } from "./restore-output.ts";
 import type { ApplySession } from "./session.ts";
-
-/** The run may have failed because a machine is silent, and its report must not wait for that one again. */
-const STATUS_TIMEOUT_MS = 10_000;
 
 export interface ApplyResult {
   readonly text: string;
@@ -64,7 +62,8 @@ async function listReportedMachines(
     const address = pin && getMachineEndpoint(pin);
     if (pin === undefined || address === undefined) return one;
     const store = withUnsavedNode(context.store, { address, pinned: pin });
-    const response = await queryWithDeadline(context, { ...one, withinMs: STATUS_TIMEOUT_MS }, async (limited) => {
+    // The run may have failed because a machine is off, and its report must not wait long for that one again.
+    const response = await queryWithDeadline(context, { ...one, ...LIST_DEADLINE }, async (limited) => {
       const client = await createNodeClient({ ...limited, store }, pin.address);
       return client.ok ? client.value.get("/v1/node") : client;
     });

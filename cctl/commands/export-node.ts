@@ -20,7 +20,7 @@ import {
 } from "../cluster/each-node.ts";
 import type { CctlStore } from "../store/store.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
-import { LIST_TIMEOUT_MS, queryNodeStatuses } from "../nodes/query-nodes.ts";
+import { LIST_DEADLINE, queryNodeStatuses } from "../nodes/query-nodes.ts";
 import { identifyAndRememberSites, indexStatuses } from "../sites/identify.ts";
 import { buildScrapeJobs, listServerNames, updateTrustedCertificates } from "../sites/prometheus.ts";
 import { type PinnedNode, sortNamedNodesFirst } from "../store/pins.ts";
@@ -142,7 +142,7 @@ async function exportScrapeJobs(
   );
   if (!trusted.ok) return trusted;
   const reachedAt = new Map(there.map(({ node, found }) => [node.fingerprint, found.address]));
-  const statuses = await queryNodeStatuses(context, { names: [...reachedAt.values()], withinMs: LIST_TIMEOUT_MS });
+  const statuses = await queryNodeStatuses(context, { names: [...reachedAt.values()], ...LIST_DEADLINE });
   if (!statuses.ok) return statuses;
   if (context.io.signal.aborted) return fail("interrupted", "interrupted");
   const sites = await identifyAndRememberSites(context, indexStatuses(statuses.value));

@@ -15,7 +15,7 @@ import {
   unknownNodeError,
 } from "../store/pins.ts";
 import { escapeControlChars, formatAlignedTable } from "../output/printable.ts";
-import { LIST_TIMEOUT_MS, type NodeStatusResult, queryNodeStatuses } from "../nodes/query-nodes.ts";
+import { LIST_DEADLINE, type NodeStatusResult, queryNodeStatuses } from "../nodes/query-nodes.ts";
 import { formatBackupAge } from "../output/backup.ts";
 import { identifyAndRememberSites, indexStatuses } from "../sites/identify.ts";
 import type { SiteMember } from "../sites/model.ts";
@@ -59,7 +59,7 @@ async function listPins(context: CctlContext): Promise<Result<number, AppError>>
 }
 
 async function list(context: CctlContext): Promise<Result<number, AppError>> {
-  const results = await queryNodeStatuses(context, { withinMs: LIST_TIMEOUT_MS });
+  const results = await queryNodeStatuses(context, LIST_DEADLINE);
   if (!results.ok) return results;
   if (context.io.signal.aborted) return fail("interrupted", "interrupted");
   const sites = await identifyAndRememberSites(context, indexStatuses(results.value));

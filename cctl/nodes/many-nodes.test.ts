@@ -42,3 +42,15 @@ test("the deadline does not abort a client that is used after the query", async 
   await queryWithDeadline(contextWith(), { label: "n2", withinMs: 2 }, waitUntilInterrupted);
   expect(kept.ok && kept.value.aborted).toBe(false);
 });
+
+test("the limit for connecting ends the wait for a machine that is off, but not for a slow response", async () => {
+  const openConnection: CctlContext["openConnection"] = async ({ timeoutMs }) => fail("unreachable", `${timeoutMs} ms`);
+  const context = { ...contextWith(), openConnection };
+  const deadline = { label: "n1", connectWithinMs: 1 };
+  const options = { address: { host: "192.0.2.1", port: 7443 }, timeoutMs: 10_000 };
+  expect(await queryWithDeadline(context, deadline, (limited) => limited.openConnection(options))).toEqual(
+    fail("unreachable", "1 ms"),
+  );
+  const respondSlowly = ({ io }: CctlContext) => Bun.sleep(10).then(() => ok(io.signal.aborted));
+  expect(await queryWithDeadline(context, deadline, respondSlowly)).toEqual(ok(false));
+});

@@ -16,13 +16,20 @@ export function mapConcurrently<T, R>(items: readonly T[], work: (item: T) => Pr
 /** The request timeouts are idle timeouts, so they alone never end a response that trickles in. */
 const DEFAULT_NODE_DEADLINE_MS = 300_000;
 
+export interface NodeDeadline {
+  /** A node that takes longer than this counts as unreachable. The time starts when it is queried. */
+  readonly withinMs?: number | undefined;
+  /** A shorter limit for connecting, so that a machine that is off takes less time than a node that is slow to respond. */
+  readonly connectWithinMs?: number | undefined;
+}
+
 /**
  * Runs the queries for one node, which counts as unreachable if they miss the deadline. The deadline ends with `query`,
  * so a client that it creates can still be used afterwards.
  */
 export async function queryWithDeadline<T>(
   context: CctlContext,
-  { label, withinMs = DEFAULT_NODE_DEADLINE_MS }: { readonly label: string; readonly withinMs?: number | undefined },
+  { label, withinMs = DEFAULT_NODE_DEADLINE_MS, connectWithinMs = Infinity }: NodeDeadline & { readonly label: string },
   query: (context: CctlContext) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
   const { io } = context;
@@ -31,7 +38,9 @@ export async function queryWithDeadline<T>(
   const timeout = AbortSignal.timeout(withinMs);
   timeout.addEventListener("abort", expire);
   const signal = AbortSignal.any([io.signal, deadline.signal]);
-  const result = await query({ ...context, io: { ...io, signal } }).finally(() =>
+  const openConnection: CctlContext["openConnection"] = (options) =>
+    context.openConnection({ ...options, timeoutMs: Math.min(options.timeoutMs, connectWithinMs) });
+  const result = await query({ ...context, openConnection, io: { ...io, signal } }).finally(() =>
     timeout.removeEventListener("abort", expire),
   );
   const hasTimedOut =

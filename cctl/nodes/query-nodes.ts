@@ -9,12 +9,15 @@ import { type ApiResponse, createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { type PinnedNode, formatNodeNameAndAddress, listCurrentPinnedNodes } from "../store/pins.ts";
 import { withNodeListReadOnce } from "../store/store.ts";
-import { MAX_CONCURRENT_NODES, queryWithDeadline } from "./many-nodes.ts";
+import { MAX_CONCURRENT_NODES, type NodeDeadline, queryWithDeadline } from "./many-nodes.ts";
 
 /** How long a command waits for a status that it needs only to identify a node. */
 export const IDENTITY_TIMEOUT_MS = 30_000;
-/** How long a list of all nodes waits for each status. */
-export const LIST_TIMEOUT_MS = 5_000;
+/**
+ * How long a list of nodes waits for each status. A node that accepts the connection gets longer, because it may itself
+ * be waiting for a machine that is off.
+ */
+export const LIST_DEADLINE: NodeDeadline = { connectWithinMs: 5_000, withinMs: IDENTITY_TIMEOUT_MS };
 
 export interface NodeStatusResult {
   /** The node's local name if that is unique, or else its address. */
@@ -24,11 +27,9 @@ export interface NodeStatusResult {
   readonly status: Result<{ readonly node: NodeAnswer; readonly answer: ApiResponse<NodeAnswer> }, AppError>;
 }
 
-export interface StatusQueryOptions {
+export interface StatusQueryOptions extends NodeDeadline {
   /** The node names or addresses to query. Defaults to all nodes in the cctl store. */
   readonly names?: readonly string[];
-  /** A node that takes longer than this counts as unreachable. The time starts when it is queried. */
-  readonly withinMs?: number;
   /** Receives each result in order, as soon as it and all earlier ones are available. */
   readonly onSighting?: (nodeResult: NodeStatusResult, at: number, count: number) => void;
 }
@@ -39,14 +40,14 @@ export interface StatusQueryOptions {
  */
 export async function queryNodeStatuses(
   context: CctlContext,
-  { names = [], withinMs, onSighting }: StatusQueryOptions = {},
+  { names = [], onSighting, ...deadline }: StatusQueryOptions = {},
 ): Promise<Result<readonly NodeStatusResult[], AppError>> {
   const store = withNodeListReadOnce(context.store);
   const known = await store.nodes();
   if (!known.ok) return known;
   const targets = names.length > 0 ? names : listCurrentPinnedNodes(known.value).map(({ address }) => address);
   const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
-  const queries = targets.map((text) => limit(() => queryNodeStatus({ ...context, store }, text, withinMs)));
+  const queries = targets.map((text) => limit(() => queryNodeStatus({ ...context, store }, text, deadline)));
   for (const [at, nodeResult] of queries.entries()) {
     const result = await nodeResult;
     onSighting?.(result, at, queries.length);
@@ -54,18 +55,14 @@ export async function queryNodeStatuses(
   return ok(await Promise.all(queries));
 }
 
-async function queryNodeStatus(
-  context: CctlContext,
-  text: string,
-  withinMs: number | undefined,
-): Promise<NodeStatusResult> {
+async function queryNodeStatus(context: CctlContext, text: string, deadline: NodeDeadline): Promise<NodeStatusResult> {
   const target = await context.store.resolve(text);
   if (!target.ok) return { name: text, status: target };
   const { pinned, isNameShared } = target.value;
   const name = (isNameShared ? undefined : pinned?.name) ?? pinned?.address ?? text;
   const identity = { name, ...(pinned === undefined ? {} : { pinned }) };
   const label = pinned === undefined ? text : formatNodeNameAndAddress(pinned);
-  const response = await queryWithDeadline(context, { label, withinMs }, async (nodeContext) => {
+  const response = await queryWithDeadline(context, { label, ...deadline }, async (nodeContext) => {
     const client = await createNodeClient(nodeContext, text);
     return client.ok ? client.value.get("/v1/node") : client;
   });

@@ -18,6 +18,7 @@ import { readDiskHealthReport } from "../disk-health/report.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
 import { pollAndRecordOwnReadiness } from "../node/first-start.ts";
 import { createNetworkOutageReader, readLinks } from "../node/network-outage.ts";
+import { withRecentSlowFailure } from "./slow-readiness.ts";
 import type { StatusCollectors } from "./status.ts";
 import { readVipStatus } from "./vip-status.ts";
 import type { EncryptedVolumeService } from "../node/volumes.ts";
@@ -53,7 +54,7 @@ export function createStatusCollectors(
     queueMicrotask(() => (sharedProbe = undefined));
     return (sharedProbe ??= probeLinks());
   };
-  return withoutOverlappingProbes({
+  const collectors = withoutOverlappingProbes({
     async arrays(document) {
       const levels = new Map(document?.raid.map((raid) => [raid.name, raid]));
       const wanted = listActiveOwnedStorage(state)
@@ -95,6 +96,7 @@ export function createStatusCollectors(
     hardware,
     readiness: (document) => pollAndRecordOwnReadiness(host, state, document?.role),
   });
+  return { ...collectors, readiness: withRecentSlowFailure(host.clock, (document) => collectors.readiness(document)) };
 }
 
 /** A status stops waiting for a slow collector, but its programs keep running, and the next status must not add more. */
