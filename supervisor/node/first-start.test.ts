@@ -22,7 +22,7 @@ const NO_CNI = node(
   "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady message:Network plugin returns error: cni plugin not initialized",
 );
 const waiting = (name: string, image: string, reason: string): object => ({
-  metadata: { name },
+  metadata: { name, namespace: "kube-system" },
   status: { phase: "Pending", containerStatuses: [{ image, state: { waiting: { reason } } }] },
 });
 const RUNNING = { metadata: { name: "kube-proxy-a" }, status: { containerStatuses: [{ state: { running: {} } }] } };
@@ -71,6 +71,41 @@ test("reports a new node as starting, with what it is waiting for, until it has 
   cluster.node = NO_CNI;
   expect(await look()).toMatchObject({ isReady: false, why: expect.stringContaining("cni plugin") });
   expect(await look()).not.toHaveProperty("isStarting");
+});
+
+/** These lines are from k0s 1.36.3. */
+const KUBELET_EXIT =
+  String.raw`time="2027-01-04 19:26:57" level=info msg="E0104 19:26:57.736625     507 run.go:72] \"command failed\" err=\"failed to run Kubelet: failed to create kubelet: open /dev/kmsg: no such file or directory\"" component=kubelet stream=stderr
+time="2027-01-04 19:26:57" level=error msg="Process terminated unexpectedly: exit status 1" component=kubelet
+time="2027-01-04 19:26:57" level=info msg="respawning in 5s" component=kubelet`.split("\n");
+const sandboxFailure = (pod: string, id: string): string =>
+  String.raw`time="2027-01-04 19:28:15" level=info msg="E0104 19:28:15.948023     572 kuberuntime_sandbox.go:71] \"Failed to create sandbox for pod\" err=\"rpc error: code = Unknown desc = failed to start sandbox \\\"${id.repeat(64)}\\\": open /run/k0s/${id.repeat(64)}/log.json: no such file or directory\" pod=\"kube-system/${pod}\"" component=kubelet stream=stderr`;
+
+function workerWithJournal(journal: readonly string[]) {
+  const node = worker("no");
+  node.host.put("/var/lib/k0s/kubelet.conf", KUBELET_CONF);
+  node.host.systemd.journalTail = async () => ok(journal);
+  return node;
+}
+
+test("names the error of a kubelet that keeps exiting, but not of one that has exited once", async () => {
+  expect((await workerWithJournal(KUBELET_EXIT).look())?.why).toBe("waiting for the kubelet to register");
+  expect((await workerWithJournal([...KUBELET_EXIT, ...KUBELET_EXIT]).look())?.why).toBe(
+    "the kubelet keeps exiting: failed to run Kubelet: failed to create kubelet: open /dev/kmsg: no such file or directory",
+  );
+});
+
+test("names the error of sandboxes that keep failing, once for all pods", async () => {
+  const lookAfter = async (...ids: readonly string[]) => {
+    const journal = ids.flatMap((id) => [sandboxFailure("kube-router-b", id), sandboxFailure("agent-c", "f")]);
+    const { cluster, look } = workerWithJournal(journal);
+    cluster.node = NO_CNI;
+    return (await look())?.why;
+  };
+  expect(await lookAfter("a")).toContain("kube-router-b is starting");
+  expect(await lookAfter("a", "b")).toBe(
+    "waiting for the network plugin; pod sandboxes keep failing: failed to start sandbox: open /run/k0s/ID/log.json: no such file or directory",
+  );
 });
 
 test("does not report a node as starting if its Node was deleted before it was ever ready", async () => {

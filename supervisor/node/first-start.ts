@@ -5,7 +5,8 @@
 import type { Role } from "../../config/document.ts";
 import { queryNodePods, queryNodeReadiness } from "../../k0s/membership/query.ts";
 import type { KubernetesNodeReadiness } from "../../k0s/membership/parse.ts";
-import { describeWaitingPods } from "../../k0s/membership/pods.ts";
+import { type NodePod, describeWaitingContainer } from "../../k0s/membership/pods.ts";
+import { type KubeletFailures, findKubeletFailures } from "../../k0s/service/kubelet-failures.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
@@ -52,6 +53,9 @@ export interface NodeReadiness extends KubernetesNodeReadiness {
 
 /** This many pod descriptions fit on one line. */
 const PODS_SHOWN = 3;
+/** k0s restarts its kubelet after 5 s, and the kubelet retries a sandbox after at most 15 s. */
+const FAILURE_WINDOW_MS = 60_000;
+const MAX_JOURNAL_LINES = 10_000;
 
 /** Asks Kubernetes whether the Node is ready and records the registration stage it has reached. */
 export async function readAndRecordReadiness(
@@ -82,12 +86,27 @@ export async function pollAndRecordOwnReadiness(
   const stage = readNodeRegistrationStage(state);
   // A Node that registered and is now absent was deleted, even if it was never ready.
   if (stage === "ready" || (stage === "registered" && readiness?.isAbsent === true)) return readiness;
-  const pods = describeWaitingPods((nodeExists(readiness) ? await queryNodePods(host, node.name) : undefined) ?? []);
-  return {
-    isReady: false,
-    isStarting: true,
-    why: [describeWaitReason(readiness), ...pods.slice(0, PODS_SHOWN)].join("; "),
-  };
+  const sinceMs = host.clock.nowMs() - FAILURE_WINDOW_MS;
+  const [pods = [], journal] = await Promise.all([
+    nodeExists(readiness) ? queryNodePods(host, node.name) : undefined,
+    host.systemd.journalTail(`${node.unit}.service`, MAX_JOURNAL_LINES, sinceMs),
+  ]);
+  const { exit, sandboxes } = findKubeletFailures(journal.ok ? journal.value : []);
+  const causes =
+    exit === undefined
+      ? [describeWaitReason(readiness), ...describePods(pods, sandboxes).slice(0, PODS_SHOWN)]
+      : [`the kubelet keeps exiting: ${exit}`];
+  return { isReady: false, isStarting: true, why: causes.join("; ") };
+}
+
+function describePods(pods: readonly NodePod[], sandboxes: KubeletFailures["sandboxes"]): readonly string[] {
+  const descriptions = pods.flatMap((pod) => {
+    const waiting = describeWaitingContainer(pod);
+    const error = waiting && sandboxes.get(`${pod.namespace}/${pod.name}`);
+    return error === undefined ? (waiting ?? []) : `pod sandboxes keep failing: ${error}`;
+  });
+  // One cause usually stops the sandboxes of all pods.
+  return [...new Set(descriptions)];
 }
 
 function describeWaitReason(readiness: KubernetesNodeReadiness | undefined): string {

@@ -47,7 +47,7 @@ export const KUBERNETES_CHECK_KINDS = {
     severity: "degraded",
     rank: "kubelet",
     summary: "Kubernetes is starting",
-    fix: "wait; the first start can take several minutes",
+    fix: "wait; the first start can take several minutes; if something keeps failing, see `cctl logs NODE`",
     graceMs: 0,
     apply: "always",
     area: "status",
