@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { EXIT_API_DISABLED, WATCHDOG_INTERVAL_MS } from "../supervisor/server/serve.main.ts";
-import { DAEMON_GC_ENVIRONMENT } from "../lib/core/heap-environment.ts";
+import { DAEMON_ENVIRONMENT } from "../lib/core/daemon-environment.ts";
 import { ADMIN_KUBECONFIG_PATH } from "../k0s/paths.ts";
 import { LOCKED_REASON_PATH, nodePaths } from "../lib/core/paths.ts";
 import { FIREWALL_RULES_FILE, FIREWALL_UNIT } from "../render/firewall/model.ts";
@@ -262,10 +262,10 @@ describe("the API", () => {
 
   test("uses the benchmark's heap settings, with option names that Bun recognizes", () => {
     const heapSettings = readUnitValues(apid, "Environment").filter((each) => each.startsWith("BUN_"));
-    expect(heapSettings).toEqual(Object.entries(DAEMON_GC_ENVIRONMENT).map(([name, value]) => `${name}=${value}`));
-    const env = { ...DAEMON_GC_ENVIRONMENT, BUN_JSC_dumpOptions: "2" };
+    expect(heapSettings).toEqual(Object.entries(DAEMON_ENVIRONMENT).map(([name, value]) => `${name}=${value}`));
+    const env = { ...DAEMON_ENVIRONMENT, BUN_JSC_dumpOptions: "2" };
     const options = Bun.spawnSync([process.execPath, "-e", "0"], { env }).stderr.toString();
-    for (const each of heapSettings) expect(options).toContain(each.replace("BUN_JSC_", " "));
+    for (const each of heapSettings) expect(options).toContain(each.replace("BUN_JSC_", " ").replace(/=0$/, "=false"));
   });
 
   test("is not killed when a few watchdog pings are late", () => {

@@ -1,6 +1,6 @@
 /**
  * Forces garbage collection after large allocations. Bun schedules collections by the machine's total memory, so on a
- * server the daemon would hold hundreds of MiB that pods could use. `DAEMON_GC_ENVIRONMENT` also makes it collect
+ * server the daemon would hold hundreds of MiB that pods could use. `DAEMON_ENVIRONMENT` also makes it collect
  * sooner in general.
  */
 import type { Exec } from "../core/ports.ts";

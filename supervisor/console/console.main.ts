@@ -7,6 +7,7 @@ import { createRealHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
 import { choosePauseMs } from "../../lib/wait/poll.ts";
+import { findDaemonPid } from "../node/daemon-run.ts";
 import { runConsoleAction } from "./actions.ts";
 import { createMovedOrCloneDecisionHandler } from "./moved-or-clone-request.ts";
 import {
@@ -76,6 +77,7 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
   let displayedLines: readonly string[] = [];
   let needsRedraw = true;
   let lastNode: ConsoleView["node"];
+  let lastDaemonPid: string | undefined;
   let misses = 0;
   const terminal = createLineBufferedTerminal(tty, host, io.signal);
   const ports = { host, terminal, signal: io.signal, get, call, decideMovedOrClone, collectView };
@@ -109,13 +111,20 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
     const networkStamp = isNodeIdle(lastNode) && misses === 0 ? `${stamp}${accessStamp}` : undefined;
     const fresh = await collectConsoleView({ ...sources, network: () => network(networkStamp), get: getCached });
     const minPauseMs = choosePauseMs(host.clock.monotonicMs() - startedMs, pollMs, maxPauseMs);
+    const daemonPid = await findDaemonPid(sources);
+    // Only a daemon that still runs can be late. The status of one that has exited says nothing about the node now.
+    if (daemonPid === undefined || daemonPid !== lastDaemonPid) lastNode = undefined;
+    lastDaemonPid = daemonPid;
     const current = fillInLastNodeStatus(fresh, lastNode, misses);
     misses = fresh.node === undefined ? misses + 1 : 0;
     lastNode = fresh.node ?? lastNode;
     await draw(current);
     const isHealthy = fresh.node?.health.verdict === "healthy" && fresh.node.kubernetes?.nodeStarting !== true;
     const isUnchanged = async (): Promise<boolean> =>
-      isHealthy && !io.signal.aborted && (await readDatabaseChangeStamp(host, paths)) === stamp;
+      isHealthy &&
+      !io.signal.aborted &&
+      (await readDatabaseChangeStamp(host, paths)) === stamp &&
+      (await findDaemonPid(sources)) === daemonPid;
     const shown = fresh.bootstrap;
     // A running first boot writes to the database at every step.
     const isOutdated = async (): Promise<boolean> =>

@@ -1,5 +1,5 @@
 /** Parses the arguments of `corium serve` and checks its environment. */
-import { DAEMON_GC_ENVIRONMENT } from "../../lib/core/heap-environment.ts";
+import { DAEMON_ENVIRONMENT } from "../../lib/core/daemon-environment.ts";
 import { nodePaths, type NodePaths } from "../../lib/core/paths.ts";
 import { parseArguments } from "../../lib/core/arguments.ts";
 import { API_PORT } from "../../api/wire.ts";
@@ -11,7 +11,7 @@ const FORBIDDEN_ENVIRONMENT = /^(NODE_TLS_REJECT_UNAUTHORIZED|NODE_OPTIONS|NODE_
 /**
  * The first only selects between the JIT compiler and the interpreter. Test images set it (iso/build/dev-shell-files.ts).
  */
-const ALLOWED_ENVIRONMENT = ["BUN_JSC_useBaselineJIT", ...Object.keys(DAEMON_GC_ENVIRONMENT)];
+const ALLOWED_ENVIRONMENT = ["BUN_JSC_useBaselineJIT", ...Object.keys(DAEMON_ENVIRONMENT)];
 
 export const findForbiddenEnvVariables = (
   environment: Readonly<Record<string, string | undefined>>,

@@ -22,6 +22,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { createInMemoryState, openState, openStateWithoutBaseline } from "../../state/open.ts";
 import { finishInterruptedOperations, withOperationEndListener } from "../../state/runner.ts";
 import { removeStaleBackupStaging } from "../backup/staging-cleanup.ts";
+import { recordDaemonStart, recordDaemonStop, reportDaemonCrashes } from "../node/daemon-run.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { postponeInterruptedChangeRecovery, recoverInterruptedChanges } from "../operations/startup-recovery.ts";
 import { tryReadBootFacts, readHostnameAndOsInfo } from "../node/machine.ts";
@@ -69,7 +70,10 @@ export const serveCommand: CliCommandHandler = async (argv, io) => {
     );
     return 1;
   }
+  const run = { host: createRealHost(), paths: options.paths };
+  await recordDaemonStart(run);
   const status = await serve(options, io);
+  if (status === 0 || status === EXIT_API_DISABLED) await recordDaemonStop(run);
   if (status === EXIT_API_DISABLED && options.isNode) await prepareToRunWithoutDaemon(options, io);
   return status;
 };
@@ -245,6 +249,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   };
   const watching = watches.watch(conditions, stopSignal);
   const flushing = flushRefusalCountsUntil(services, stopSignal);
+  const reporting = reportDaemonCrashes(gate, stopSignal);
   if (conditions.isNode && conditions.hasState && boot !== undefined) {
     const others = { host, state, boot, inventory: inventoryOf, emit, signal: shutdown.signal };
     warnAboutOtherInstallations(others).catch((thrown: unknown) => emit(String(thrown)));
@@ -254,7 +259,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   clearInterval(watchdog);
   notify("STOPPING=1");
   shutdown.abort();
-  await Promise.all([remote.close(), local.close(), watching, flushing, recovering]);
+  await Promise.all([remote.close(), local.close(), watching, flushing, reporting, recovering]);
   state.close();
   return isDisabled ? EXIT_API_DISABLED : 0;
 }

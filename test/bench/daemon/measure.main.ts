@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { API_PORT, type NodeAnswer } from "../../../api/wire.ts";
-import { DAEMON_GC_ENVIRONMENT } from "../../../lib/core/heap-environment.ts";
+import { DAEMON_ENVIRONMENT } from "../../../lib/core/daemon-environment.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
 import type { CertificateAndKey } from "../../../lib/pki/model.ts";
 import { LARGEST_DOCUMENTS } from "./documents.ts";
@@ -23,7 +23,7 @@ const { readonly: reader, admin } = await setUpBenchmarkNode(directory);
 const paths = nodePaths();
 const corium = await startMeasuredServer([join(directory, "corium"), "serve", "--address", "127.0.0.1"], {
   TMPDIR: paths.tmpDir,
-  ...DAEMON_GC_ENVIRONMENT,
+  ...DAEMON_ENVIRONMENT,
 });
 
 async function call(as: CertificateAndKey, path: string, body?: unknown): Promise<string> {
