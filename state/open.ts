@@ -69,6 +69,8 @@ export interface NodeStateStore {
   shrinkIfMostlyUnused(): void;
   /** Writes a consistent copy of the database for a backup. Never copy the database, WAL and shm files directly. */
   snapshotTo(path: string): void;
+  /** Makes every write fail at once, or allows writes again. A write to a disk that hangs would block the whole process. */
+  setReadOnly(isReadOnly: boolean): void;
   /** Checks that the database is readable. A failure makes the API return `503` and the status `degraded`. */
   check(): Result<void, AppError>;
   close(): void;
@@ -181,6 +183,7 @@ export function createStateStore(
     prune: createHistoryPruner(database, limits),
     shrinkIfMostlyUnused: () => shrinkDatabaseIfMostlyUnused(database),
     snapshotTo: (path) => void database.prepare("VACUUM INTO ?").run(path),
+    setReadOnly: (isReadOnly) => void database.pragma(`query_only = ${isReadOnly}`),
     check() {
       try {
         database.prepare("SELECT count(*) FROM meta").get();
