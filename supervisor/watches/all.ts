@@ -46,6 +46,7 @@ import { createRestoreFenceWatcher } from "../restore/fence-watch.ts";
 import { createUpgradeLockGrantWatcher } from "../upgrade/auto/grant-watch.ts";
 import { createRollbackNetworkWatcher } from "../upgrade/network-blame.ts";
 import { createSpaceWatcher } from "../space/watch.ts";
+import { createDiskWriteWatcher } from "../space/write-watch.ts";
 import { createMissingVolumeWatcher } from "../volumes/missing-watch.ts";
 import { createVolumePlacementWatcher } from "../volumes/placement-watch.ts";
 import { createStageWatcher } from "../volume-backup/stage-cleanup.ts";
@@ -107,6 +108,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   const addons = createAddonWatcher({ ...ports("addons.json"), isController });
   const ownMachineWatches = {
     space,
+    diskWrites: createDiskWriteWatcher({ ...ports("disk-writes.json"), document: inServiceDocument }),
     missingVolumes: createMissingVolumeWatcher({ host, state, emit, document, node }),
     volumePlacement: createVolumePlacementWatcher({
       host,

@@ -112,6 +112,18 @@ export const STORAGE_CHECK_KINDS = {
     hasBareMessage: true,
     driftReason: "{subject} ",
   },
+  "writes-failing": {
+    name: "writes {subject}",
+    meaning: "The filesystem of the state, of k0s or of the volumes has turned read-only, returns I/O errors or hangs.",
+    severity: "unhealthy",
+    rank: "filesystem",
+    summary: "the disk for {subject} does not accept writes",
+    fix: "run `cctl reboot NODE`, or switch the machine off and on if that fails; if the fault returns, replace the disk",
+    graceMs: 0,
+    apply: "always",
+    area: "logs",
+    isSentence: true,
+  },
   "space-full": {
     name: "space {subject}",
     meaning: "A filesystem is full.",
