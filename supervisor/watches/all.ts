@@ -40,6 +40,7 @@ import { createEtcdPeerAddressWatcher } from "./move-watch.ts";
 import { createOverlayWatcher } from "./overlay-watch.ts";
 import { createKernelPanicWatcher } from "./panic-watch.ts";
 import { createControllerAddressWatcher } from "./controller-addresses-watch.ts";
+import { createPidWatcher } from "./pid-watch.ts";
 import { createDatabasePruneWatcher } from "./prune-watch.ts";
 import { createRestoredWorkloadWatcher } from "../restore/workload-watch.ts";
 import { createRestoreFenceWatcher } from "../restore/fence-watch.ts";
@@ -137,6 +138,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       serversPath: `${paths.stateDir}/dns-servers.json`,
       document: () => (readRehearsalRecord(state.meta) ? undefined : inServiceDocument()),
     }),
+    pids: createPidWatcher(ports("pids.json")),
     clock: createClockWatcher(ports("clock.json")),
     rollbackNetwork: createRollbackNetworkWatcher({ host, state, paths, emit }),
     ethernet: createEthernetWatcher({ host, state, emit }),
