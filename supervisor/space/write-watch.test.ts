@@ -64,6 +64,12 @@ test("leaves a bare mount point and a full disk to their own checks", async () =
   expect(countCalls(/^exec .*volumes/)).toBe(0);
 });
 
+test("probes the filesystem that really holds k0s's data, although the document does not declare it", async () => {
+  const { faults, poll } = setUp(["/", "/var", STATE, "/var/lib/k0s"]);
+  for (const point of ["/", "/var/lib/k0s"]) faults.set(point, failure("Read-only file system"));
+  expect(await poll()).toEqual(["/var/lib/k0s does not accept writes: read-only file system"]);
+});
+
 test("a probe that cannot start neither ends a fault nor passes the check", async () => {
   const { faults, poll, watcher } = setUp(["/var", STATE]);
   faults.set("/var", failure("Input/output error"));

@@ -30,9 +30,12 @@ const HUNG: WriteProbeResult = { state: "failed", reason: "a write has not finis
 /** `cctl reboot` needs the state database. */
 const STATE_FIX = "switch the machine off and on; if the fault returns, replace the system disk";
 
-function listProbedMountPoints(document: Document): readonly string[] {
+/** A directory whose declared disk is not mounted is left to the check of that mount. */
+function listProbedMountPoints(document: Document, mounted: readonly string[]): readonly string[] {
   const directories = [...SYSTEM_POINTS, K0S_DATA_DIR, document.volumes?.path ?? DEFAULT_VOLUMES_PATH];
-  return [...new Set(directories.flatMap((path) => findInnermost(path, listDiskMountPoints(document)) ?? []))];
+  const known = [...listDiskMountPoints(document), ...mounted];
+  const points = new Set(directories.map((path) => findInnermost(path, known)));
+  return mounted.filter((point) => points.has(point));
 }
 
 export function createDiskWriteWatcher(watch: DiskWriteWatchDependencies): CheckWatcher {
@@ -77,7 +80,7 @@ export function createDiskWriteWatcher(watch: DiskWriteWatchDependencies): Check
     if (document === undefined || state.operations.running()?.kind === "reset") return undefined;
     const mounts = await readSpaceMounts(host);
     if (!mounts.ok) return undefined;
-    const points = listProbedMountPoints(document).filter((point) => mounts.value.has(point));
+    const points = listProbedMountPoints(document, [...mounts.value.keys()]);
     const probed = await Promise.all(points.map(async (point) => ({ point, result: await probeWithDeadline(point) })));
     writablePoints = probed.flatMap(({ point, result }) => (result.state === "writable" ? point : []));
     return probed.flatMap(({ point, result }) => toProblems(point, result));
