@@ -58,7 +58,7 @@ export interface CheckKind {
   readonly hasChangingCause?: true;
   /** Set if `message` holds only the cause, because released clients add advice of their own or compare the text. */
   readonly hasBareMessage?: true;
-  /** Set if somebody must act at once although the node is only degraded. The event is an error, and an alert fires without delay. */
+  /** Set if somebody must act at once. The event is an error, and an alert fires without further delay. */
   readonly isUrgent?: true;
   /** How the drift reason begins that reports the same fault. Clients show only the check. */
   readonly driftReason?: string;

@@ -71,6 +71,13 @@ describe("the cause", () => {
     expect(await cluster.run(GRACE)).toEqual([`workload shop/crash: 0 of 1 pods ready (${cause})`]);
   });
 
+  test("is in the summary, which the console and the alerts show", async () => {
+    const cluster = await createWatchedCluster();
+    cluster.add(loadCapturedCase("oom"));
+    await cluster.run(GRACE);
+    expect(cluster.watcher.healthProblems()).toMatchObject([{ summary: "shop/oom is not ready (OOMKilled)" }]);
+  });
+
   test("is the Node, if that is down", async () => {
     const cluster = await createWatchedCluster();
     cluster.add(loadCapturedCase("probe"));

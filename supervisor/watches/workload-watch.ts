@@ -54,7 +54,9 @@ function toReading({ workload: { name, kind, origin, message }, verdict, cause }
     : cause?.kind === "crash"
       ? `see why it exits with \`kubectl logs ${target} --all-containers --previous\``
       : `see the details with \`kubectl describe pods -n ${namespace}\` and \`kubectl events -n ${namespace}\``;
-  return { code: CODES[origin], subject: name, cause: message, fix, isSubsiding: verdict === "recovering" };
+  // The count of pods is left out, so that the line on the console has room for the cause.
+  const summary = `${name} is not ready (${cause?.text ?? message})`;
+  return { code: CODES[origin], subject: name, cause: message, fix, summary, isSubsiding: verdict === "recovering" };
 }
 
 function capChecks(problems: readonly HealthProblem[]): readonly HealthProblem[] {

@@ -123,6 +123,7 @@ export const STORAGE_CHECK_KINDS = {
     apply: "always",
     area: "logs",
     isSentence: true,
+    isUrgent: true,
   },
   "space-full": {
     name: "space {subject}",

@@ -7,9 +7,11 @@ const GRACE_MS = 120_000;
 const WORKLOAD_DOWN = {
   name: "workload {subject}",
   severity: "degraded",
+  summary: "{subject} is not ready",
   fix: "see the details with `kubectl describe pods` and `kubectl events` in its namespace",
   graceMs: GRACE_MS,
   area: "status",
+  isUrgent: true,
 } as const;
 
 export const WORKLOAD_CHECK_KINDS = {
@@ -24,6 +26,7 @@ export const WORKLOAD_CHECK_KINDS = {
     apply: "always",
     area: "logs",
     isSentence: true,
+    isUrgent: true,
   },
   "control-plane-stopped": {
     name: "control plane {subject}",
@@ -35,26 +38,24 @@ export const WORKLOAD_CHECK_KINDS = {
     graceMs: GRACE_MS,
     apply: "always",
     area: "logs",
+    isUrgent: true,
   },
   "system-workload-down": {
     ...WORKLOAD_DOWN,
     meaning: "A workload of k0s itself, such as the CNI, kube-proxy or CoreDNS, is missing or has too few pods ready.",
     rank: "system-workload",
-    summary: "a part of Kubernetes ({subject}) is not ready",
     apply: "always",
   },
   "workload-down": {
     ...WORKLOAD_DOWN,
     meaning: "A workload of an add-on, of `manifests` or of `volumes` is missing or has too few pods ready.",
     rank: "workload",
-    summary: "the application {subject} is not ready",
-    apply: "always",
+    apply: "declared",
   },
   "labeled-workload-down": {
     ...WORKLOAD_DOWN,
     meaning: "A workload that the label `corium/health=include` selects has too few pods ready.",
     rank: "workload",
-    summary: "the application {subject} is not ready",
     apply: "never",
   },
   "more-workloads-down": {
