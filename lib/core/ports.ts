@@ -287,9 +287,11 @@ export interface Host {
   readonly systemd: Systemd;
 }
 
-/** Returns true if the DNS server at this IP address responds to a query, even with an error. */
+/** Returns true if the DNS server at this IP address responds to a query. Without `name`, even an error counts. */
 export type DnsProbe = (query: {
   readonly server: string;
+  /** A name that the server must resolve to an address of its own IP family. */
+  readonly name?: string;
   readonly port?: number;
   readonly timeoutMs: number;
 }) => Promise<boolean>;
