@@ -24,10 +24,15 @@ const CACHED_PROFILE = `${K0S_DATA_DIR}/worker-profile.yaml`;
  * cannot be determined. `k0sVersion` is this node's version, such as `v1.36.3+k0s.2`.
  */
 export async function isNodeLocalLbMissing(host: Host, k0sVersion: string): Promise<boolean | undefined> {
-  const kubeconfig = await host.files.stat(BALANCER_KUBECONFIG);
-  if (!kubeconfig.ok) return undefined;
-  if (kubeconfig.value !== null) return false;
-  return isNodeLocalLbEnabled(host, k0sVersion);
+  const hasBalancer = await hasNodeLocalLb(host);
+  if (hasBalancer === undefined) return undefined;
+  return !hasBalancer && isNodeLocalLbEnabled(host, k0sVersion);
+}
+
+/** Returns true if k0s runs a balancer on this node, or undefined if that cannot be determined. */
+export async function hasNodeLocalLb({ files }: Host): Promise<boolean | undefined> {
+  const kubeconfig = await files.stat(BALANCER_KUBECONFIG);
+  return kubeconfig.ok ? kubeconfig.value !== null : undefined;
 }
 
 /** Returns true if the cluster tells its nodes to run a balancer, or undefined if the query fails. */

@@ -8,6 +8,11 @@ import type { NodePaths } from "../../lib/core/paths.ts";
 import { type UnlockRecordWatchDependencies, createUnlockRecordWatcher } from "../encryption/record-watch.ts";
 import { readRehearsalRecord } from "../../state/restored.ts";
 import { createDnsWatcher } from "../network/dns-watch.ts";
+import { createCachedNetworkReader } from "../network/cached-network.ts";
+import { createAddressConflictWatcher } from "../network/conflict-watch.ts";
+import { createControllerReachabilityWatcher } from "../network/controller-watch.ts";
+import { createGatewayWatcher } from "../network/gateway-watch.ts";
+import { createPodNetworkWatcher } from "../network/pod-network-watch.ts";
 import { readCertificateExpiries } from "../node/certificates.ts";
 import { findKubeletIdentity } from "../node/first-start.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
@@ -107,7 +112,30 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   const datastore = createDatastoreWatcher({ ...ports("datastore.json"), type: datastoreType, etcd: etcd.health });
   const space = createSpaceWatcher({ ...ports("space.json"), document: inServiceDocument });
   const addons = createAddonWatcher({ ...ports("addons.json"), isController });
+  /** A rehearsal cuts the node off from the network on purpose. */
+  const connectedDocument = () => (readRehearsalRecord(state.meta) ? undefined : inServiceDocument());
+  const site = {
+    readNetwork: createCachedNetworkReader(host),
+    node() {
+      const known = connectedDocument();
+      return known && { document: known, recorded: state.baseline.get()?.addresses ?? {} };
+    },
+  };
+  const network = {
+    gateway: createGatewayWatcher({ ...ports("gateway.json"), ...site, provenPath: `${paths.stateDir}/gateways.json` }),
+    addressConflict: createAddressConflictWatcher({ ...ports("address-conflict.json"), ...site }),
+    controllerReach: createControllerReachabilityWatcher({
+      ...ports("controller-reach.json"),
+      isWorker: () => connectedDocument()?.role === "worker",
+    }),
+    podNetwork: createPodNetworkWatcher({
+      ...ports("pod-network.json"),
+      node: () => connectedDocument() && node(),
+      provenPath: `${paths.stateDir}/cluster-dns.json`,
+    }),
+  };
   const ownMachineWatches = {
+    ...network,
     space,
     diskWrites: createDiskWriteWatcher({ ...ports("disk-writes.json"), document: inServiceDocument }),
     missingVolumes: createMissingVolumeWatcher({ host, state, emit, document, node }),
@@ -136,7 +164,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     dns: createDnsWatcher({
       ...ports("dns.json"),
       serversPath: `${paths.stateDir}/dns-servers.json`,
-      document: () => (readRehearsalRecord(state.meta) ? undefined : inServiceDocument()),
+      document: connectedDocument,
     }),
     pids: createPidWatcher(ports("pids.json")),
     clock: createClockWatcher(ports("clock.json")),
@@ -157,7 +185,12 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     }),
     handover: createCniHandoverReconciler(daemon),
     imageOrder: createImageBundleOrderReconciler({ host, emit }),
-    membership: createNodeMembershipWatcher({ ...ports("membership.json"), node, onPressure: space.reportPressure }),
+    membership: createNodeMembershipWatcher({
+      ...ports("membership.json"),
+      node,
+      onPressure: space.reportPressure,
+      onNoResponse: network.controllerReach.wake,
+    }),
     labels: createLabelsWatcher({ host, state, emit, document: inServiceDocument }),
     kubeconfigs: createKubeconfigWatcher({ host, state, emit, store: createGrantStore(host), isController }),
     addons,
@@ -210,6 +243,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
         addons,
         ownMachineWatches.workloads,
         ownMachineWatches.dns,
+        ...Object.values(network),
         ownMachineWatches.ethernet,
         etcd,
         datastore,

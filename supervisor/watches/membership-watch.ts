@@ -29,6 +29,7 @@ export interface NodeMembershipWatchDependencies extends WatcherDependencies<"me
   /** Returns the node's Kubernetes name and k0s unit, or undefined unless it is in service with a kubelet. */
   readonly node: () => ReturnType<typeof findKubeletIdentity>;
   readonly onPressure?: (conditions: readonly string[]) => void;
+  readonly onNoResponse?: () => void;
 }
 
 export interface NodeMembershipWatcher extends Watcher {
@@ -57,6 +58,7 @@ export function createNodeMembershipWatcher(watch: NodeMembershipWatchDependenci
   const poll = async (): Promise<void> => {
     const node = watch.node();
     const now = node === undefined ? undefined : await queryClusterMembership(host, node.name, watch.onPressure);
+    if (node !== undefined && now === undefined) watch.onNoResponse?.();
     // A restarting controller or an unplugged cable proves nothing about membership.
     if (node === undefined || now === undefined) return;
     if (now === "known") advanceNodeRegistrationStage(state, "registered");

@@ -1,0 +1,90 @@
+/**
+ * Reports a gateway that has stopped responding to ARP or neighbour discovery. A gateway that has never responded is no
+ * fault, because an isolated site may name one only to have a default route.
+ */
+import type { HealthProblem } from "../../api/checks/model.ts";
+import { joinProblems } from "../../api/checks/report.ts";
+import { probeAddressOwners } from "../../k0s/vip/probe.ts";
+import { type CheckWatcher, createCheckWatcher } from "../node/check-watch.ts";
+import { createWatcherStateStore } from "../node/watch-loop.ts";
+import type { SiteWatchDependencies } from "./cached-network.ts";
+import { type Gateway, selectGateways, type WatchedNode } from "./select.ts";
+
+interface GatewayWatchDependencies extends SiteWatchDependencies {
+  /** The file of the gateways that have responded. It must outlast a reboot, because a power cut also hits the router. */
+  readonly provenPath: string;
+}
+
+/** An IPv6 probe costs twenty times the CPU time of an IPv4 one, so it is rare unless the kernel has seen a failure. */
+const IPV6_PROBE_INTERVAL_MS = 900_000;
+const MAX_REMEMBERED = 16;
+
+export function createGatewayWatcher(watch: GatewayWatchDependencies): CheckWatcher {
+  const { host, readNetwork } = watch;
+  const proven = createWatcherStateStore<readonly string[]>({ host, memoryPath: watch.provenPath }, []);
+  let loading: Promise<void> | undefined;
+  /** Holds the gateways whose last probe succeeded, with the time of that probe. */
+  const responding = new Map<string, { readonly device: string; readonly atMs: number }>();
+
+  async function hasRecentIpv6Response({ device, address }: Gateway): Promise<boolean> {
+    const last = address.includes(":") ? responding.get(address) : undefined;
+    if (last?.device !== device || host.clock.monotonicMs() - last.atMs >= IPV6_PROBE_INTERVAL_MS) return false;
+    const entry = await host.exec({ argv: ["ip", "-6", "neigh", "show", address, "dev", device], timeoutMs: 5_000 });
+    return !/\b(?:FAILED|INCOMPLETE)\b/.test(entry.stdout);
+  }
+
+  async function isResponding(gateway: Gateway): Promise<boolean | undefined> {
+    if (await hasRecentIpv6Response(gateway)) return true;
+    const owners = await probeAddressOwners(host, gateway);
+    const responds = owners && owners.length > 0;
+    if (responds === true) responding.set(gateway.address, { device: gateway.device, atMs: host.clock.monotonicMs() });
+    else responding.delete(gateway.address);
+    return responds;
+  }
+
+  /** Returns undefined if a link cannot be probed. */
+  async function findSilent(node: WatchedNode, mayReuse: boolean): Promise<readonly Gateway[] | undefined> {
+    const network = await readNetwork({ mayReuse });
+    if (network === undefined) return undefined;
+    const silent: Gateway[] = [];
+    for (const group of selectGateways(node, network)) {
+      const results = await Promise.all(group.map((gateway) => isResponding(gateway)));
+      if (results.includes(true)) remember(group, results);
+      else if (results.includes(undefined)) return undefined;
+      else silent.push(...group.filter(({ address }) => proven.value.includes(address)));
+    }
+    return silent;
+  }
+
+  /** The list keeps earlier gateways, because their routes may be missing only for a while. */
+  function remember(group: readonly Gateway[], results: readonly (boolean | undefined)[]): void {
+    const added = group.filter(({ address }, at) => results[at] === true && !proven.value.includes(address));
+    proven.value = [...proven.value, ...added.map(({ address }) => address)].slice(-MAX_REMEMBERED);
+  }
+
+  async function read(): Promise<readonly HealthProblem[] | undefined> {
+    const node = watch.node();
+    if (node === undefined) return [];
+    await (loading ??= proven.load());
+    // A failure counts only with the current links and routes.
+    const silent = (await findSilent(node, true))?.length === 0 ? [] : await findSilent(node, false);
+    await proven.save();
+    return silent && joinProblems(silent.map(toProblem));
+  }
+
+  return createCheckWatcher(watch, {
+    read,
+    event: "network",
+    describeRecovery: ({ subject = "" }) =>
+      responding.has(subject) ? `the gateway ${subject} responds again` : undefined,
+    pollMs: 60_000,
+    recheckMs: 10_000,
+    failure: "failed to probe the gateway",
+  });
+}
+
+const toProblem = ({ address, device }: Gateway): HealthProblem => ({
+  code: "gateway-silent",
+  subject: address,
+  cause: `the gateway ${address} no longer responds on ${device}`,
+});
