@@ -1,5 +1,6 @@
 /** Reads single fields of a Kubernetes object that has not been validated. */
 import { getValueAtPath } from "../../config/path.ts";
+import { isMap } from "../merge.ts";
 
 export function textAt(object: unknown, ...path: readonly string[]): string | undefined {
   const value = getValueAtPath(object, path);
@@ -22,3 +23,9 @@ export const timeAt = (object: unknown, ...path: readonly string[]): number =>
 
 export const conditionOf = (object: unknown, type: string): unknown =>
   listAt(object, "status", "conditions").find((condition) => textAt(condition, "type") === type);
+
+/** Returns the entries of a map of labels, each as `KEY=VALUE`. */
+export function labelsAt(object: unknown, ...path: readonly string[]): readonly string[] {
+  const labels = getValueAtPath(object, path);
+  return Object.entries(isMap(labels) ? labels : {}).map(([key, value]) => `${key}=${String(value)}`);
+}

@@ -1,9 +1,8 @@
 /** Keeps the few fields of workloads, pods and Nodes that the health checks need. */
 import { getValueAtPath } from "../../config/path.ts";
-import { isMap } from "../merge.ts";
 import { listPodClaims } from "../volumes/pod-claims.ts";
 import { type Cause, describeFailedCreate, findPodCause } from "./cause.ts";
-import { conditionOf, countAt, listAt, textAt, timeAt } from "./fields.ts";
+import { conditionOf, countAt, labelsAt, listAt, textAt, timeAt } from "./fields.ts";
 import { HEALTH_LABEL } from "./model.ts";
 
 export const CONTROLLER_KINDS = ["Deployment", "StatefulSet", "DaemonSet"] as const;
@@ -25,6 +24,8 @@ export interface WorkloadStatus extends WorkloadIdentity {
   readonly release: string | undefined;
   /** The label selector of its pods, in the form of a query. */
   readonly selector: string;
+  /** The labels of its pod template, each as `KEY=VALUE`. */
+  readonly podLabels: readonly string[];
   readonly generation: number;
   readonly wanted: number;
   readonly ready: number;
@@ -70,14 +71,12 @@ export function identifyWorkload(kind: WorkloadKind, object: unknown, defaultNam
 }
 
 function formatSelector(selector: unknown): string {
-  const labels = getValueAtPath(selector, ["matchLabels"]);
   const expressions = listAt(selector, "matchExpressions").map((expression) => {
     const [key, operator = ""] = [textAt(expression, "key"), textAt(expression, "operator")];
     if (operator.includes("Exist")) return `${operator === "Exists" ? "" : "!"}${key}`;
     return `${key} ${operator.toLowerCase()} (${listAt(expression, "values").join(",")})`;
   });
-  const pairs = Object.entries(isMap(labels) ? labels : {}).map(([key, value]) => `${key}=${String(value)}`);
-  return [...pairs, ...expressions].join(",");
+  return [...labelsAt(selector, "matchLabels"), ...expressions].join(",");
 }
 
 function countPods(kind: WorkloadKind, object: unknown): readonly [wanted: number, ready: number, updated: number] {
@@ -111,6 +110,7 @@ export function parseWorkloadStatus(kind: WorkloadKind, object: unknown): Worklo
     uid: textAt(object, "metadata", "uid") ?? "",
     release: release && `${releaseNamespace}/${release}`,
     selector: formatSelector(getValueAtPath(object, ["spec", "selector"])),
+    podLabels: labelsAt(object, "spec", "template", "metadata", "labels"),
     generation: countAt(object, "metadata", "generation"),
     wanted,
     ready,

@@ -33,6 +33,7 @@ export interface SurveyFinding extends Pick<Shortage, "verdict" | "cause"> {
 }
 
 export interface Survey {
+  readonly listed: readonly ListedWorkload[];
   readonly findings: readonly SurveyFinding[];
   /** True if pods are waiting for the cluster's first Node. */
   readonly awaitsWorker: boolean;
@@ -177,6 +178,6 @@ export function createWorkloadSurvey(host: Host): (settings: SurveySettings) => 
       memories.set(id, shortage.memory);
       return toFinding(workload, shortage);
     });
-    return ok({ findings, awaitsWorker });
+    return ok({ listed: listed.value, findings, awaitsWorker });
   };
 }

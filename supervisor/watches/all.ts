@@ -56,6 +56,7 @@ import { createDiskWriteWatcher } from "../space/write-watch.ts";
 import { createMissingVolumeWatcher } from "../volumes/missing-watch.ts";
 import { createVolumePlacementWatcher } from "../volumes/placement-watch.ts";
 import { createStageWatcher } from "../volume-backup/stage-cleanup.ts";
+import { createServiceWatcher } from "./service-watch.ts";
 import { createUpsWatcher } from "./ups-watch.ts";
 import { createVipInterfaceWatcher } from "./vip-interface-watch.ts";
 import { createVipWatcher } from "./vip-watch.ts";
@@ -134,6 +135,12 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       provenPath: `${paths.stateDir}/cluster-dns.json`,
     }),
   };
+  const workloads = createWorkloadWatcher({
+    ...ports("workloads.json"),
+    document: inServiceDocument,
+    stacks,
+    addons: addons.addons,
+  });
   const ownMachineWatches = {
     ...network,
     space,
@@ -194,11 +201,11 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     labels: createLabelsWatcher({ host, state, emit, document: inServiceDocument }),
     kubeconfigs: createKubeconfigWatcher({ host, state, emit, store: createGrantStore(host), isController }),
     addons,
-    workloads: createWorkloadWatcher({
-      ...ports("workloads.json"),
-      document: inServiceDocument,
-      stacks,
-      addons: addons.addons,
+    workloads,
+    services: createServiceWatcher({
+      ...ports("services.json"),
+      servedPath: `${paths.stateDir}/services.json`,
+      workloads: workloads.listed,
     }),
     unfinishedJoins: createUnfinishedJoinWatcher({ ...ports("half-members.json"), mayHavePeers }),
     etcd,
@@ -241,7 +248,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       [
         config,
         addons,
-        ownMachineWatches.workloads,
+        workloads,
         ownMachineWatches.dns,
         ...Object.values(network),
         ownMachineWatches.ethernet,

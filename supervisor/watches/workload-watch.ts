@@ -29,6 +29,8 @@ export interface WorkloadWatchDependencies extends WatcherDependencies<"meta" | 
 export interface WorkloadWatcher extends Watcher, Required<HealthSource> {
   /** Returns the workloads that are not ready now, or undefined if this node watches none. */
   readonly report: () => WorkloadReport | undefined;
+  /** Returns all workloads of the cluster, unless the last poll failed to list them. */
+  readonly listed: () => Survey["listed"] | undefined;
 }
 
 const POLL_MS = 60_000;
@@ -85,6 +87,7 @@ export function createWorkloadWatcher(watch: WorkloadWatchDependencies): Workloa
   const probeControlPlane = createControlPlaneProbe(host);
   let latest: (WorkloadReport & { readonly revision: string }) | undefined;
   let readings: readonly CheckReading[] | undefined;
+  let listed: Survey["listed"] | undefined;
   let endedOperations = 0;
   /** The monotonic time of the boot, or of the last poll at which the node or its cluster was not ready for pods. */
   let startedMs = 0;
@@ -113,6 +116,7 @@ export function createWorkloadWatcher(watch: WorkloadWatchDependencies): Workloa
 
   /** The last faults stay, because nothing shows that they have ended. */
   async function readAfterFailure(error: AppError, revision: string): Promise<readonly CheckReading[]> {
+    listed = undefined;
     const cause = `failed to list the workloads: ${error.message}`;
     latest = { notReady: latest?.notReady ?? [], unknown: cause, revision };
     const kept = (readings ?? checks.healthProblems())
@@ -135,6 +139,7 @@ export function createWorkloadWatcher(watch: WorkloadWatchDependencies): Workloa
     if (!surveyed.ok) return readAfterFailure(surveyed.error, revision);
 
     const { findings, awaitsWorker } = surveyed.value;
+    listed = surveyed.value.listed;
     const notReady = listForReport(findings);
     const [first] = stopped.value;
     if (latest?.revision !== revision || !isSameJson(latest.notReady, notReady)) changedMs = host.clock.monotonicMs();
@@ -171,6 +176,7 @@ export function createWorkloadWatcher(watch: WorkloadWatchDependencies): Workloa
   return {
     round: checks.round,
     watch: checks.watch,
+    listed: () => listed,
     wake() {
       endedOperations += 1;
       checks.wake();

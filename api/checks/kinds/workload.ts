@@ -58,6 +58,19 @@ export const WORKLOAD_CHECK_KINDS = {
     rank: "workload",
     apply: "never",
   },
+  "service-disconnected": {
+    name: "service {subject}",
+    meaning:
+      "A Service no longer selects the pods of a watched workload, and has no endpoints although they are ready.",
+    severity: "degraded",
+    rank: "workload",
+    summary: "the Service {subject} has no endpoints",
+    fix: "make the Service's selector match the pods' labels again; if it is meant to be empty, give it the label `corium/health=exclude`",
+    graceMs: 60_000,
+    apply: "if-new",
+    area: "status",
+    isUrgent: true,
+  },
   "more-workloads-down": {
     name: "more workloads",
     meaning: "More than ten workloads are not ready. The others have no check of their own.",
