@@ -58,6 +58,14 @@ test("reports a name that stops resolving, after a grace period, and its return"
   expect(listEvents()).toEqual([expect.stringContaining("does not resolve"), "the pod network works again"]);
 });
 
+test("reports a node that has stopped forwarding packets, although its own queries succeed", async () => {
+  const { host, watch, pollFor } = createNodeWithPods();
+  host.put("/proc/sys/net/ipv4/ip_forward", "0\n");
+  expect(await pollFor(watch, 150)).toEqual(["the node forwards no packets, because net.ipv4.ip_forward is 0"]);
+  host.put("/proc/sys/net/ipv4/ip_forward", "1\n");
+  expect(await pollFor(watch, 0)).toEqual([]);
+});
+
 test("uses the kubelet's DNS server and domain", async () => {
   const { host, watch, probeDns, pollFor } = createNodeWithPods();
   await pollFor(watch, 0);

@@ -10,11 +10,12 @@ import {
   isNodeAcceptingPods,
 } from "../../k0s/cluster-dns.ts";
 import { type CheckWatcher, createCheckWatcher } from "../node/check-watch.ts";
+import { readTrimmedFile } from "../node/machine.ts";
 import { createWatcherStateStore, type WatcherDependencies } from "../node/watch-loop.ts";
 
 interface PodNetworkWatchDependencies extends WatcherDependencies<"meta" | "bootId"> {
   /** Returns undefined unless the node is in service with a kubelet. */
-  readonly node: () => { readonly name: string } | undefined;
+  readonly node: () => { readonly name: string; readonly unit: string } | undefined;
   /** The file that says in which cluster the name has resolved. It must outlast a reboot. */
   readonly provenPath: string;
 }
@@ -53,10 +54,18 @@ export function createPodNetworkWatcher(watch: PodNetworkWatchDependencies): Che
     return proven.value.cluster === cluster;
   }
 
+  /** The node's own queries are not forwarded, so they succeed while no packet of a pod or of a client gets through. */
+  async function checkForwarding({ server }: ClusterDns): Promise<readonly HealthProblem[]> {
+    const setting = server.includes(":") ? "net.ipv6.conf.all.forwarding" : "net.ipv4.ip_forward";
+    if ((await readTrimmedFile(host, `/proc/sys/${setting.replaceAll(".", "/")}`)) !== "0") return [];
+    const fix = `restart k0s, which turns it on: \`cctl restart NODE ${watch.node()?.unit}\``;
+    return [{ code: "pod-network-broken", cause: `the node forwards no packets, because ${setting} is 0`, fix }];
+  }
+
   async function read(): Promise<readonly HealthProblem[] | undefined> {
     const node = watch.node();
     const dns = node && (await readClusterDns());
-    if (dns !== undefined && outcome === "working" && (await countFailures(dns, QUICK_QUERIES)) === 0) return [];
+    if (dns !== undefined && outcome === "working" && (await countFailures(dns, QUICK_QUERIES)) === 0) return checkForwarding(dns);
     outcome = undefined;
     if (node === undefined || dns === undefined) return [];
     startupEndsMs ??= host.clock.monotonicMs() + STARTUP_MS;
@@ -66,7 +75,7 @@ export function createPodNetworkWatcher(watch: PodNetworkWatchDependencies): Che
     const hasEverResolved = await updateProof(dns, failures < FULL_QUERIES);
     if (failures <= TOLERATED_FAILURES) {
       [outcome, startupEndsMs] = ["working", 0];
-      return [];
+      return checkForwarding(dns);
     }
     if (host.clock.monotonicMs() < startupEndsMs) return undefined;
     if (hasEverResolved || (await isClusterDnsDeployed(host, node.name))) return [toProblem(dns, failures)];

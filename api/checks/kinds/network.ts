@@ -105,7 +105,7 @@ export const NETWORK_CHECK_KINDS = {
   },
   "pod-network-broken": {
     name: "pod network",
-    meaning: "The node is Ready, but cannot resolve a cluster name through the DNS Service.",
+    meaning: "The node is Ready, but forwards no packets, or cannot resolve a cluster name through the DNS Service.",
     severity: "degraded",
     rank: "pod-network",
     summary: "the pod network or the cluster's DNS does not work",
@@ -113,6 +113,7 @@ export const NETWORK_CHECK_KINDS = {
     graceMs: 150_000,
     apply: "always",
     area: "events",
+    isUrgent: true,
   },
   "link-setting-refused": {
     name: "link {subject}",
