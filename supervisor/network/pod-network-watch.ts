@@ -65,7 +65,8 @@ export function createPodNetworkWatcher(watch: PodNetworkWatchDependencies): Che
   async function read(): Promise<readonly HealthProblem[] | undefined> {
     const node = watch.node();
     const dns = node && (await readClusterDns());
-    if (dns !== undefined && outcome === "working" && (await countFailures(dns, QUICK_QUERIES)) === 0) return checkForwarding(dns);
+    if (dns !== undefined && outcome === "working" && (await countFailures(dns, QUICK_QUERIES)) === 0)
+      return checkForwarding(dns);
     outcome = undefined;
     if (node === undefined || dns === undefined) return [];
     startupEndsMs ??= host.clock.monotonicMs() + STARTUP_MS;

@@ -1,4 +1,5 @@
 /** Derives a health check for each part of the node, and an overall verdict, from facts that are already collected. */
+import { CHECK_KINDS } from "../../api/checks/table.ts";
 import { findArrayProblem } from "../../api/checks/arrays.ts";
 import type { CheckIdentity, HealthCheck, HealthProblem } from "../../api/checks/model.ts";
 import {
@@ -105,6 +106,12 @@ function checkK0sService({ kubernetes, gone, overlay }: NodeHealthInputs): Check
   return { code: "k0s-restarting", cause: `${stopped}: it exited and is being restarted (${ended})` };
 }
 
+/** A worker learns its readiness from a controller. The check of that connection waits for a reboot to end. */
+const SILENT_CONTROLLER = {
+  summary: "the node gets no response from the controller",
+  fix: CHECK_KINDS["controller-unreachable"].fix,
+};
+
 function findNodeProblems(kubernetes: NodeAnswer["kubernetes"]): readonly HealthProblem[] {
   const { nodeReady, nodeStarting, nodeMessage } = kubernetes ?? {};
   if (nodeReady === true || nodeMessage === undefined) return [];
@@ -114,7 +121,9 @@ function findNodeProblems(kubernetes: NodeAnswer["kubernetes"]): readonly Health
       : nodeReady === false
         ? (["node-not-ready", "not ready"] as const)
         : (["node-readiness-unknown", "readiness unknown"] as const);
-  return [{ code, subject: formatK0sUnit(kubernetes), cause: `${state}: ${nodeMessage}` }];
+  const subject = formatK0sUnit(kubernetes);
+  const isCutOff = code === "node-readiness-unknown" && subject === "k0sworker";
+  return [{ code, subject, cause: `${state}: ${nodeMessage}`, ...(isCutOff && SILENT_CONTROLLER) }];
 }
 
 function checkServices(inputs: NodeHealthInputs): readonly CheckResult[] {

@@ -60,3 +60,13 @@ test.each([
   expect(kubernetes).toMatchObject({ active: false, held });
   expect(failed).toEqual([`k0s: k0scontroller.service is not active: startup is blocked: ${held}`]);
 });
+
+test("a worker that cannot learn its readiness points to the controller, and a controller to its own log", () => {
+  const nothing = { problems: [], unread: [], arrays: [], mounts: [], volumes: [], overlay: [], gone: [], addons: [] };
+  const inputs = { ...nothing, isInService: true, bootstrap: "done", ha: undefined, healthProblems: [] } as const;
+  const fixes = ["k0sworker.service", "k0scontroller.service"].map((service) => {
+    const kubernetes = { version: "v1", service, active: true, nodeMessage: "timed out" };
+    return evaluateNodeHealth({ ...inputs, kubernetes }).checks.find(({ ok }) => !ok)?.fix;
+  });
+  expect(fixes).toEqual([expect.stringContaining("controller is switched on"), expect.stringContaining("cctl logs")]);
+});

@@ -11,6 +11,7 @@ import { createClusterSite } from "../stories/cluster-site.ts";
 import { createFakeEtcd, fillFakeEtcd, joinFakeEtcd } from "../support/fake-etcd.ts";
 import { createSpaceTestNode } from "../support/space-fixture.ts";
 import { createStatusTestHost, createTestStatusService, markBootstrapped } from "../support/status-fixture.ts";
+import { createWatchedCluster, loadCapturedCase } from "../support/watched-workloads.ts";
 
 const PKI = "/var/lib/k0s/pki";
 const createWatchPorts = () => ({ state: createInMemoryState(), memoryPath: "/run/corium/watch.json", emit: () => {} });
@@ -31,6 +32,13 @@ export function reportFullDisk(): Promise<string> {
   const { disk, space } = createSpaceTestNode();
   disk.availableBytes = 0;
   return reportFailedChecks({ space });
+}
+
+export async function reportPendingWorkload(): Promise<string> {
+  const cluster = await createWatchedCluster();
+  cluster.add(loadCapturedCase("unschedulable"));
+  await cluster.run(120);
+  return reportFailedChecks({ healthProblems: cluster.watcher.healthProblems });
 }
 
 export async function reportExpiredCertificate(): Promise<string> {

@@ -263,6 +263,7 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
       const nodeInfo = { machineID: "other", systemUUID: "u" };
       nodes.set("w1", { status: { nodeInfo, conditions: [{ type: "Ready", status: "True" }] } });
     }),
+  "A workload is not ready": outages.reportPendingWorkload,
   "A certificate of the cluster has expired": outages.reportExpiredCertificate,
   "etcd refuses all writes": outages.reportFullEtcd,
   "etcd has lost quorum": outages.reportLostQuorum,

@@ -109,7 +109,8 @@ export function verifyDryRun(
   { machines, phases }: ClusterPlan,
 ): Result<void, AppError> {
   // A workload may be down only because it runs on a skipped machine, which does not fail the real run.
-  const compared = request.skip.size === 0 ? machines : machines.map((one) => ({ ...one, status: withoutWorkloadChecks(one.status) }));
+  const compared =
+    request.skip.size === 0 ? machines : machines.map((one) => ({ ...one, status: withoutWorkloadChecks(one.status) }));
   const details = phases.length === 0 ? listClusterDifferences(compared) : [];
   for (const { label, status, document } of machines.filter((one) => one.status.bootstrapped)) {
     const { problems } = evaluateMachineHealth(status, { before: status, document, skip: request.skip });
