@@ -71,6 +71,7 @@ function evaluateAddon(report: object | undefined, { version = "2.0.0", runsPods
 test.each([
   [undefined, "add-on web has not been checked", false],
   [{ state: "pending" }, "add-on web is not installed", false],
+  [{ state: "pending", installing: true }, "add-on web is being installed", false],
   [{ state: "pending", waitingFor: ["its image"] }, "add-on web is pending: its image", false],
   [{ state: "released", version: "1.0.0" }, "add-on web is at version 1.0.0, but the file has 2.0.0", true],
   [{ state: "failing", version: "2.0.0" }, "add-on web is failing", true],

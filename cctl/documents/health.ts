@@ -82,13 +82,14 @@ export function evaluateAddons({ status, document }: ReportingMachine, runsPods:
   const isReplaced = getValueAtPath(document.k0s.patch, ["spec", "extensions", "helm", "charts"]) !== undefined;
   for (const { name, version: wanted } of isReplaced || document.role === "worker" ? [] : document.addons) {
     const report = status.addons?.find((one) => one.name === name);
-    const { state = "pending", version, problem, waitingFor = [] } = report ?? {};
+    const { state = "pending", version, problem, installing, waitingFor = [] } = report ?? {};
     const isAbsent = state === "pending" && version === undefined;
     const causes = waitingFor.length === 0 ? "" : `: ${waitingFor.join("; ")}`;
     const add = (text: string) => (isAbsent && !runsPods ? warnings : problems).push(`add-on ${name} ${text}${causes}`);
     if (problem !== undefined) problems.push(`add-on ${name}: ${problem}`);
     else if (report === undefined) add("has not been checked by the node yet");
     else if (isOtherChartVersion(wanted, version)) add(`is at version ${version}, but the file has ${wanted}`);
+    else if (isAbsent && installing === true) add("is being installed");
     else if (state !== "released") add(isAbsent && causes === "" ? NOT_INSTALLED : `is ${state}`);
   }
   return { problems, warnings };

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { chartPresenceOf, hashChartValues, parseChartStates } from "./parse.ts";
+import { chartPresenceOf, hashChartValues, hashValuesData, parseChartStates } from "./parse.ts";
 
 test("does not mistake invalid output for an empty chart list", () => {
   expect(parseChartStates("")).toBeUndefined();
@@ -31,6 +31,7 @@ test("a chart that was never installed has no release, and a deleted one has its
     revision: 0,
     updated: "",
     error: "no such chart",
+    valuesData: hashValuesData({ x: 1 }),
     leavingSinceMs: Date.UTC(2026, 11, 24, 19, 35, 30),
     ...known,
   });

@@ -1,8 +1,8 @@
 /** The state of a Helm release according to k0s's Chart object. A failing release never stops k0s itself. */
 import { parse } from "yaml";
 import { getValueAtPath } from "../../config/path.ts";
+import { canonicalJson } from "../../lib/core/canonical-json.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import type { Secret } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { redactKnownSecrets } from "../fill.ts";
 import { isMap } from "../merge.ts";
@@ -31,6 +31,10 @@ export interface ChartState {
    * may hold secrets.
    */
   readonly values?: string;
+  /** The `hashValuesData` of the same values, which ignores how they are written. Only a chart with an error has it. */
+  readonly valuesData?: string;
+  /** Why k0s cannot read the repository, if the release does not need it. `error` is empty then. */
+  readonly repositoryError?: string;
   /** The deletion time of a chart that is still being uninstalled. */
   readonly leavingSinceMs?: number;
   /** The Helm timeout from the Chart's spec. */
@@ -109,14 +113,25 @@ const releaseAt = (value: unknown): HelmRelease | undefined => {
 export const isChartDeletionStuck = ({ leavingSinceMs, released, wanted }: ChartState): boolean =>
   leavingSinceMs !== undefined && released === undefined && wanted !== undefined;
 
-function secretsOf(spec: unknown): ReadonlyMap<string, Secret> {
-  const login = findSecretLikeValues("repository", getValueAtPath(spec, ["repository"]));
+function parseValues(spec: unknown): unknown {
   try {
-    return new Map([...login, ...findSecretLikeValues("values", parse(textAt(spec, "values"), { uniqueKeys: false }))]);
+    return parse(textAt(spec, "values"), { uniqueKeys: false });
   } catch {
-    // Helm cannot parse these values either.
-    return login;
+    // k0s cannot parse these values either, and gives Helm none.
+    return undefined;
   }
+}
+
+export const hashValuesData = (values: unknown): string => sha256Of(canonicalJson(values ?? {}));
+
+/** Helm's errors may quote the values, and anyone with read access to the node sees the message. */
+function describeFailure(error: string, spec: unknown): Pick<ChartState, "error" | "valuesData"> {
+  const values = parseValues(spec);
+  const secrets = new Map([
+    ...findSecretLikeValues("repository", getValueAtPath(spec, ["repository"])),
+    ...findSecretLikeValues("values", values),
+  ]);
+  return { error: redactKnownSecrets(error, secrets), valuesData: hashValuesData(values) };
 }
 
 export const hashChartValues = (values: string): string => sha256Of(values.trim());
@@ -145,8 +160,7 @@ function chartState(item: Readonly<Record<string, unknown>>): ChartState {
   return {
     revision: typeof revision === "number" ? revision : 0,
     updated: textAt(status, "updated"),
-    // Helm's errors may quote the values, and anyone with read access to the node sees this message.
-    error: error === "" ? "" : redactKnownSecrets(error, secretsOf(spec)),
+    ...(error === "" ? { error } : describeFailure(error, spec)),
     ...(wanted === undefined ? {} : { wanted, values: hashChartValues(textAt(spec, "values")) }),
     ...(released === undefined ? {} : { released }),
     ...(Number.isNaN(leavingSinceMs) ? {} : { leavingSinceMs }),

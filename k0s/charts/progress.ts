@@ -129,6 +129,8 @@ export function evaluateChartProgress(
     return isStatusUpdated || now.error !== before?.error ? { is: "failing", error: now.error } : { is: "pending" };
   }
   if (now.released === undefined) return { is: "pending" };
+  // A starting k0s may fail to read the repository before it has given the Chart its new spec.
+  if (now.repositoryError !== undefined) return { is: hasConfiguredSpec(now, configured) ? "released" : "pending" };
   if (isStatusUpdated) return { is: "released" };
   // k0s does not update the status when there is nothing to do.
   const isNothingLeft = hasConfiguredSpec(now, configured) && isReconciled(now) && now.values === before?.values;

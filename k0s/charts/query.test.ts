@@ -3,6 +3,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
+import { fakeHelmRecords, REPOSITORY_ERROR } from "../../test/support/helm-records.ts";
 import { restartK0sAndWait } from "../service/control.ts";
 import { readChartStates, waitForCharts, waitForHelmIdle } from "./query.ts";
 import { clearAbandonedHelmOperation, unblockChartDeletion } from "./repair.ts";
@@ -57,6 +58,14 @@ async function startController(charts: readonly ConfiguredChart[] = [], members:
 }
 
 describe("waiting for Helm after an apply", () => {
+  test("going back to the deployed version succeeds without the repository", async () => {
+    const node = await startController([{ name: "web", version: "1.0.0" }]);
+    fakeHelmRecords(node.fake, [{ status: "deployed", version: "1.0.0" }]);
+    node.k0s.charts.fails = () => REPOSITORY_ERROR;
+    expect((await node.apply([{ name: "web", version: "2.0.0" }])).done.ok).toBe(false);
+    expect((await node.apply([{ name: "web", version: "1.0.0" }])).done.ok).toBe(true);
+  });
+
   test("finishes quickly after correcting an add-on that could not be installed", async () => {
     const node = await startController();
     node.k0s.charts.fails = ({ version }) => (version === "0.1.0" ? "no matches for kind" : undefined);

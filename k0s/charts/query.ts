@@ -18,6 +18,7 @@ import {
   formatFailedUpgradeHint,
 } from "./progress.ts";
 import { findChartRejection, type ChartRejection, formatChartRejection } from "./rejection.ts";
+import { createRepositoryErrorFilter } from "./deployed.ts";
 import { createUpgradeGuard } from "./pause.ts";
 import { readWaitingCauses } from "./read-waiting.ts";
 
@@ -89,6 +90,7 @@ export async function waitForCharts(context: K0sWaitContext, wanted: WantedChart
   const configured = await readConfiguredCharts(host);
   const checkChart = createChartChecker(host, wanted.before, configured);
   const limitsMs = wanted.names.map((name) => helmTimeoutMs(configured.get(name)?.timeout) + HELM_MARGIN_MS);
+  const filterRepositoryErrors = createRepositoryErrorFilter(host);
   let repairedAtMs = Number.NEGATIVE_INFINITY;
   return waitForCondition(context, {
     what: `helm to deploy ${wanted.names.join(", ")}`,
@@ -104,9 +106,10 @@ export async function waitForCharts(context: K0sWaitContext, wanted: WantedChart
       }
       const charts = await readChartStates(host);
       if (!charts.ok) return ok(charts.error.message);
+      const states = await filterRepositoryErrors(charts.value);
       const unfinished: string[] = [];
       for (const name of wanted.names) {
-        const checked = await checkChart(name, charts.value.get(name), shouldRepair);
+        const checked = await checkChart(name, states.get(name), shouldRepair);
         if (!checked.ok) return checked;
         if (checked.value !== undefined) unfinished.push(checked.value);
       }

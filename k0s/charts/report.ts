@@ -29,6 +29,10 @@ export interface AddonReport {
   readonly waitingFor?: readonly string[];
   /** Set if an upgrade has failed, and is not tried again until the add-on changes in the document. */
   readonly paused?: true;
+  /** Set while a first installation is under way, or k0s may still be about to start it. */
+  readonly installing?: true;
+  /** Something that does not affect the installed release, such as a repository that is unreachable. */
+  readonly note?: string;
 }
 
 /** An uninstall normally takes seconds, or a minute if its objects are slow to delete. */
@@ -58,9 +62,9 @@ function stateOf(
   chart: ChartState | undefined,
   configured: ConfiguredChartSpec | undefined,
   nowMs: number,
-): Pick<AddonReport, "state" | "problem" | "paused"> {
+): Pick<AddonReport, "state" | "problem" | "paused" | "installing" | "note"> {
   if (chart === undefined) return { state: "pending" };
-  const { leavingSinceMs, error, released, wanted } = chart;
+  const { leavingSinceMs, error, released, wanted, repositoryError } = chart;
   if (leavingSinceMs !== undefined) {
     const isLate = nowMs - leavingSinceMs > UNINSTALL_LIMIT_MS && !isChartDeletionStuck(chart);
     const problem = `the add-on was deleted at ${new Date(leavingSinceMs).toISOString()}, but helm has not been able to uninstall it; see \`cctl logs NODE --unit k0scontroller\``;
@@ -80,16 +84,18 @@ function stateOf(
     return { state: "failing", problem };
   }
   if (error !== "") return { state: "failing", problem: describeChartError(chart) };
-  if (released === undefined) return { state: "pending" };
+  if (released === undefined) return { state: "pending", installing: true };
   if (wanted !== undefined && released.namespace !== wanted.namespace) {
     const problem = `the add-on is installed in namespace ${released.namespace}, and helm cannot move it to ${wanted.namespace}: uninstall it first (kubectl delete chart -n kube-system k0s-addon-chart-${wanted.name}), then restart k0s`;
     return { state: "released", problem };
   }
   const isSpecCurrent = configured === undefined || hasConfiguredSpec(chart, configured);
-  return { state: isSpecCurrent && !isReleaseBehind(chart) ? "released" : "pending" };
+  const state = isSpecCurrent && !isReleaseBehind(chart) ? "released" : "pending";
+  if (repositoryError === undefined) return { state };
+  const note = `k0s failed to read the chart repository, which only the next change needs: ${repositoryError.slice(0, MAX_ERROR_LENGTH)}`;
+  return { state, note };
 }
 
-/** k0s reads the chart repository at each start. If that fails, it reports an error even for an up-to-date add-on. */
 function describeChartError({ error, released }: ChartState): string {
   const [, cause] = error.split("failed to initialize repository: ");
   if (cause === undefined || released === undefined) return error.slice(0, MAX_ERROR_LENGTH);

@@ -5,6 +5,7 @@ import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { FAKE_KUBECONFIG } from "../../test/support/fake-nodes-api.ts";
+import { fakeHelmRecords, REPOSITORY_ERROR } from "../../test/support/helm-records.ts";
 import { createAddonWatcher } from "./addon-watch.ts";
 import { fakeServiceWithoutAddress } from "../../test/support/waiting-release.ts";
 
@@ -89,9 +90,40 @@ describe("the state of add-ons", () => {
   test("reports an add-on that stays pending for too long", async () => {
     const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
     node.k0s.on("kubectl get", JSON.stringify({ items: [] }));
-    expect((await node.poll())?.[0]).toEqual({ name: "web", state: "pending" });
+    expect((await node.poll())?.[0]).toEqual({ name: "web", state: "pending", installing: true });
     for (let minute = 0; minute < 17; minute += 1) await node.poll();
+    expect(node.watcher.addons()?.[0]?.installing).toBeUndefined();
     expect(node.watcher.addons()?.[0]?.problem).toContain("pending for 15 minutes with no progress from k0s");
+  });
+
+  test("tells an add-on that Helm is installing from one whose Chart was deleted", async () => {
+    const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
+    const chart = { metadata: { name: "k0s-addon-chart-web" }, spec: { releaseName: "web", namespace: "apps" } };
+    node.k0s.on("kubectl get", JSON.stringify({ items: [chart] }));
+    expect(await node.poll()).toEqual([{ name: "web", state: "pending", installing: true }]);
+    node.k0s.on("kubectl get", JSON.stringify({ items: [] }));
+    expect(await node.poll()).toEqual([{ name: "web", state: "pending" }]);
+  });
+
+  test("an unreachable repository is only a note, until a change needs it", async () => {
+    const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
+    await node.poll();
+    fakeHelmRecords(node.fake, [{ status: "deployed", version: "1.0.0" }]);
+    const release = { releaseName: "web", namespace: "apps", version: "1.0.0" };
+    const failWith = (values: string): void => {
+      const status = { ...release, revision: 1, error: REPOSITORY_ERROR };
+      const chart = { metadata: { name: "k0s-addon-chart-web" }, spec: { ...release, values }, status };
+      node.k0s.on("kubectl get", JSON.stringify({ items: [chart] }));
+    };
+    failWith("");
+    await node.poll();
+    const note = expect.stringContaining("connection refused");
+    expect(await node.poll()).toEqual([{ name: "web", state: "released", namespace: "apps", version: "1.0.0", note }]);
+    expect(node.said()).toEqual([]);
+    await node.restart([{ name: "web", version: "1.0.0", values: "replicas: 2" }]);
+    failWith("replicas: 2");
+    await node.poll();
+    expect((await node.poll())?.[0]).toMatchObject({ state: "failing", problem: note });
   });
 
   test("says what an add-on waits for, and reports no problem before its own timeout", async () => {

@@ -18,6 +18,7 @@ import {
   createWatcher,
   type WatcherDependencies,
 } from "../node/watch-loop.ts";
+import { createRepositoryErrorFilter } from "../../k0s/charts/deployed.ts";
 import { createUpgradeGuard } from "../../k0s/charts/pause.ts";
 import { isSameJson } from "../../lib/core/canonical-json.ts";
 import { readWaitingCauses } from "../../k0s/charts/read-waiting.ts";
@@ -37,6 +38,8 @@ const POLL_MS = 60_000;
 const FAST_POLL_MS = 20_000;
 /** An add-on is overdue when it has been pending for this much longer than its Helm timeout. */
 const OVERDUE_MARGIN_MS = 5 * 60_000;
+/** A starting k0s creates the Chart objects once it is the leader, which may take a minute. */
+const CHART_CREATION_MS = 3 * 60_000;
 
 const OVERDUE_HINT =
   "check the k0s log for the cause, or restart k0s on the leading controller so that it creates what is missing (`cctl restart CONTROLLER k0scontroller`)";
@@ -74,6 +77,9 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
   let suspects: ReadonlySet<string> = new Set();
   const pendingSinceMs = new Map<string, number>();
   const guardUpgrade = createUpgradeGuard(host);
+  const filterRepositoryErrors = createRepositoryErrorFilter(host);
+  /** For each add-on, the time until which k0s is expected to create its Chart. It is 0 once the Chart has existed. */
+  let chartDueMs: ReadonlyMap<string, number> = new Map();
   /** The configuration that `reports` describe. */
   let reported: ReadonlyMap<string, ConfiguredChartSpec> = new Map();
   /** An apply that changed an add-on has already given its upgrade time to recover. */
@@ -128,6 +134,16 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
     });
   };
 
+  /** Tells an add-on whose Chart k0s has yet to create from one whose Chart was deleted. */
+  const flagAwaited = (found: readonly AddonReport[], charts: ReadonlyMap<string, ChartState>): typeof found => {
+    const nowMs = host.clock.monotonicMs();
+    const dueMsOf = (name: string) => (charts.has(name) ? 0 : (chartDueMs.get(name) ?? nowMs + CHART_CREATION_MS));
+    chartDueMs = new Map(found.map(({ name }) => [name, dueMsOf(name)]));
+    return found.map((report) =>
+      report.state === "pending" && nowMs < dueMsOf(report.name) ? { ...report, installing: true } : report,
+    );
+  };
+
   const repair = async (name: string, chart: ChartState): Promise<void> => {
     if (isChartDeletionStuck(chart)) {
       const gone = await unblockChartDeletion(host, name, chart);
@@ -171,22 +187,23 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
     // A running operation monitors the add-ons that it changes.
     if (isOperationRunning) return;
     if (configured.size === 0 && reports?.length === 0) return;
-    const charts = await pollChartStates(host);
+    const polled = await pollChartStates(host);
     // k0s is down or starting, which its own health check reports.
-    if (!charts.ok) return;
+    if (!polled.ok) return;
+    const charts = await filterRepositoryErrors(polled.value);
     const refused = configured.size === 0 ? undefined : await findRejection();
-    const found = buildAddonReports(charts.value, configured, { refused, nowMs: host.clock.nowMs() });
+    const found = buildAddonReports(charts, configured, { refused, nowMs: host.clock.nowMs() });
     const explained: AddonReport[] = [];
-    for (const report of flagOverdue(found, configured)) {
+    for (const report of flagOverdue(flagAwaited(found, charts), configured)) {
       const next = await addCauses(host, report, configured.get(report.name));
-      const chart = charts.value.get(report.name);
+      const chart = charts.get(report.name);
       const changed = chart && (await guardUpgrade(report.name, chart, next.waitingFor?.join("; ") ?? ""));
       if (changed?.ok === false) emit(changed.error.message);
       const isResumed = next.paused === true && changed?.ok === true && changed.value;
       explained.push(isResumed ? { ...withoutProblem(next), state: "pending" } : next);
     }
     await reportChanges(explained);
-    for (const [name, chart] of charts.value) await repair(name, chart);
+    for (const [name, chart] of charts) await repair(name, chart);
   };
 
   const pollMs = (): number => {

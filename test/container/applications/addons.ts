@@ -53,7 +53,6 @@ async function expectChartsInstalled(site: LifeSite): Promise<void> {
       return url.endsWith(".tgz") ? new Response(Buffer.from(bytes)) : Response.json(index);
     },
   });
-  // k0s reads the repository at each start, so the later steps need it too.
   site.lab.onClose(() => server.stop());
   const repository = {
     name: "depot",
@@ -67,7 +66,9 @@ async function expectChartsInstalled(site: LifeSite): Promise<void> {
   await setChartFile(site, "till", renderConfigMap("till", "first"));
   put(site, "password", PASSWORD);
   await site.bootAndClaim([MACHINE]);
-  expect(await site.apply("--secret", "charts=password")).not.toContain("hunter2");
+  expect(await site.apply("--secret", "charts=password")).not.toMatch(/hunter2|if it was uninstalled/);
+  // The later steps restart k0s, and must succeed without the repository.
+  server.stop();
   expect([await readConfigMap(site, "stock"), await readConfigMap(site, "till")]).toEqual(["private", "first"]);
 }
 
