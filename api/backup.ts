@@ -47,7 +47,13 @@ export interface BackupsAnswer {
 export interface BackupStanding {
   readonly schedule: string;
   /** The most recent backup that was written to every destination and read back from each. */
-  readonly good?: { readonly name: string; readonly at: string; readonly sizeBytes: number };
+  readonly good?: {
+    readonly name: string;
+    readonly at: string;
+    readonly sizeBytes: number;
+    /** The Nodes and workloads that were down when it was made. Absent if that is unknown. */
+    readonly notRunning?: readonly string[];
+  };
   /** When the backup after the last good one is due. This time may be in the past. */
   readonly due?: string;
   /** Present if the last backup failed, a backup is overdue or dated in the future, or backups cannot be made. */

@@ -51,7 +51,13 @@ export interface RestoreAnswer {
   readonly onto: "in-service" | "first-boot";
   /** The node's hostname after the restore. */
   readonly hostname: string;
-  readonly backup: { readonly at: string; readonly hostname: string; readonly cluster: string };
+  readonly backup: {
+    readonly at: string;
+    readonly hostname: string;
+    readonly cluster: string;
+    /** The Nodes and workloads that were down when the backup was made. Absent if that is unknown. */
+    readonly notRunning?: readonly string[];
+  };
   /** Present if the node's k0s is not the backup's. Older nodes omit it. */
   readonly k0s?: K0sChange;
   readonly lost: readonly string[];

@@ -1,4 +1,5 @@
 /** Implements `cctl backup run` for one node, several nodes or the machines of a cluster file. */
+import { warnOfNotRunning } from "../../api/messages/backup-workloads.ts";
 import type { VolumeBackupAnswer } from "../../api/volume-backup.ts";
 import { type AppError, appError, fail, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
@@ -6,7 +7,7 @@ import { err, ok, type Result } from "../../lib/core/result.ts";
 import { createBackup } from "../actions/backup.ts";
 import { backUpVolumesIfScheduled } from "../actions/volume-backup.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes, clusterFileFlag } from "../cli/context.ts";
-import { createNodeClient } from "../client/client.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { createChangeRecord } from "../engine/record.ts";
 import { buildRunReport } from "../engine/report.ts";
 import { type SelectedNodes, listRespondingNodes, notEnrolledError, selectNodes } from "../nodes/cluster-nodes.ts";
@@ -20,6 +21,7 @@ type CommandResult = Promise<Result<number, AppError>>;
 /** What one node has stored. It may have an error too, if only one of its two backups failed. */
 interface BackupOutcome {
   readonly name?: string;
+  readonly notRunning?: readonly string[] | undefined;
   readonly volumes?: VolumeBackupAnswer["volumes"];
   readonly error?: AppError | undefined;
   /** True if the error only means that the node's document schedules no backup. */
@@ -42,9 +44,9 @@ async function run(context: CctlContext, args: ParsedArguments): CommandResult {
   if (notEnrolled !== undefined) return err(notEnrolledError(notEnrolled.names, notEnrolled.path));
   if (nodes[0] === undefined) return fail("usage", "name the nodes to back up, or pass a cluster file with -f");
   if (pins !== undefined || nodes.length > 1) return backUpNodes(context, selected.value);
-  const { name, volumes, error } = await backUpNode(context, nodes[0]);
+  const { name, notRunning, volumes, error } = await backUpNode(context, nodes[0]);
   if (error !== undefined) return err(error);
-  if (context.output !== "text") printJsonOrYaml(context, { name, volumes });
+  if (context.output !== "text") printJsonOrYaml(context, { name, notRunning, volumes });
   return ok(cctlExitCodes.done);
 }
 
@@ -76,7 +78,11 @@ async function backUpNodes(context: CctlContext, { nodes, checkIdentities }: Sel
   const machines = statuses.value.map(({ name: label, status }) => ({
     label,
     status: status.ok ? status.value.node : undefined,
-    fields: { backup: outcomes.get(label)?.name, volumes: outcomes.get(label)?.volumes },
+    fields: {
+      backup: outcomes.get(label)?.name,
+      notRunning: outcomes.get(label)?.notRunning,
+      volumes: outcomes.get(label)?.volumes,
+    },
   }));
   if (context.output !== "text") printJsonOrYaml(context, buildRunReport({ error, changes, machines }));
   return error === undefined ? ok(cctlExitCodes.done) : err(error);
@@ -94,6 +100,13 @@ function summarizeFailures(failures: ReadonlyMap<string, AppError>): AppError | 
   return deciding && appError(deciding.code, `failed to back up ${[...failures.keys()].join(", ")}`, { details });
 }
 
+/** Returns undefined if the node does not report what was down when it made this backup. */
+async function readNotRunning(client: NodeClient, name: string): Promise<BackupOutcome["notRunning"]> {
+  const status = await client.get("/v1/node");
+  const good = status.ok ? status.value.json.backup?.good : undefined;
+  return good?.name === name ? good.notRunning : undefined;
+}
+
 /** Backs up the control plane and then the volumes. A failure of one does not prevent the other. */
 async function backUpNode(context: CctlContext, node: string): Promise<BackupOutcome> {
   const client = await createNodeClient(context, node);
@@ -102,10 +115,12 @@ async function backUpNode(context: CctlContext, node: string): Promise<BackupOut
   if (!name.ok && (context.io.signal.aborted || name.error.code === "unreachable")) return { error: name.error };
   if (name.ok)
     printIfText(context, `backup ${escapeControlChars(name.value)} was stored and verified by reading it back\n`);
+  const notRunning = name.ok ? await readNotRunning(client.value, name.value) : undefined;
+  for (const warning of warnOfNotRunning(notRunning)) printIfText(context, `warning: ${escapeControlChars(warning)}\n`);
   const copied = await backUpVolumesIfScheduled(context, client.value);
   if (copied?.ok === true) printIfText(context, formatVolumeTable(copied.value, context.clock.nowMs()));
   const volumes: BackupOutcome = copied?.ok === true ? { volumes: copied.value.volumes } : { error: copied?.error };
-  if (name.ok) return { name: name.value, ...volumes };
+  if (name.ok) return { name: name.value, notRunning, ...volumes };
   const { error } = name;
   if (copied === undefined) return { error, isUnscheduled: hasErrorCode(error, "not-a-controller", "not-scheduled") };
   if (error.code === "not-a-controller") return volumes;

@@ -2,6 +2,7 @@
 import type { BackupManifest } from "../../lib/archive/model.ts";
 import { formatColumns } from "../../lib/core/columns.ts";
 import type { BackupsAnswer, BackupStanding } from "../../api/backup.ts";
+import { warnOfNotRunning } from "../../api/messages/backup-workloads.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { escapeControlChars, formatAlignedTable, formatShortDuration } from "./printable.ts";
 import { formatTimestamp } from "./lists.ts";
@@ -28,6 +29,7 @@ export function formatBackupManifest(manifest: BackupManifest): string {
     ...(manifest.withoutQuorum === true
       ? [["warning", "etcd had no quorum, so the last writes may be missing"] as const]
       : []),
+    ...warnOfNotRunning(manifest.notRunning).map((warning) => ["warning", warning] as const),
   ] as const;
   const escaped = rows.map(([label, text]) => [label, escapeControlChars(text)] as const);
   return formatColumns(escaped, { width: 13, indent: "  " });

@@ -61,6 +61,7 @@ export interface CreatedBackup {
   readonly name: string;
   readonly sizeBytes: number;
   readonly places: readonly string[];
+  readonly notRunning?: readonly string[];
 }
 
 const COLLECT_STEP = { id: "backup:gather", title: "save k0s's datastore and the node's state" };
@@ -158,9 +159,10 @@ export async function executeBackupPlan(
 ): Promise<Result<CreatedBackup, AppError>> {
   const created = await createAndCleanUp(ports, run, plan);
   if (!plan.isScheduled) return created;
-  if (created.ok)
-    recordBackupSuccess(ports.state, { name: plan.name, at: plan.source.at, sizeBytes: created.value.sizeBytes });
-  else recordBackupFailure(ports.state, ports.host.clock.nowMs(), formatErrorOnOneLine(created.error));
+  if (created.ok) {
+    const { places: _, ...backup } = created.value;
+    recordBackupSuccess(ports.state, { ...backup, at: plan.source.at });
+  } else recordBackupFailure(ports.state, ports.host.clock.nowMs(), formatErrorOnOneLine(created.error));
   return created;
 }
 
@@ -248,7 +250,9 @@ async function encryptAndStore(
   }
   const [first, ...more] = failures;
   if (first !== undefined) return err({ ...first, details: more.map(formatErrorOnOneLine) });
-  return ok({ name: plan.name, sizeBytes: encrypted.value.sizeBytes, places: plan.places.map(({ name }) => name) });
+  const { notRunning } = collected.value.facts;
+  const places = plan.places.map(({ name }) => name);
+  return ok({ name: plan.name, sizeBytes: encrypted.value.sizeBytes, places, ...(notRunning && { notRunning }) });
 }
 
 /** These error codes mean that the stored backup is corrupt. Any other code means that it could not be read. */

@@ -1,5 +1,6 @@
 /** Describes for the operator what a restore will lose, keep and warn about. This file is pure. */
 import { listReferencedSecretFiles } from "../../config/secret-files.ts";
+import { warnOfNotRunning } from "../../api/messages/backup-workloads.ts";
 import type { RestoreAnswer } from "../../api/restore.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
@@ -10,6 +11,7 @@ import { RESTORE_WORKLOAD_TIMEOUT_MS } from "./progress.ts";
 export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, "status" | "operation"> {
   const { backup, restored, hostname, document, responding, findings, removals, volumeScope, versions } = planned;
   const { manifest } = backup;
+  const { notRunning } = manifest;
   const isInService = restored.firstBoot === undefined;
   const isSameDocument = planned.text === backup.document;
   const known = [...(manifest.nodes ?? planned.nodes), hostname, ...restored.former.map(({ name }) => name)];
@@ -22,7 +24,12 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
   const answer: ReturnType<typeof toRestoreResponse> = {
     onto: isInService ? "in-service" : "first-boot",
     hostname,
-    backup: { at: manifest.at, hostname: manifest.hostname, cluster: manifest.cluster.name },
+    backup: {
+      at: manifest.at,
+      hostname: manifest.hostname,
+      cluster: manifest.cluster.name,
+      ...(notRunning && { notRunning }),
+    },
     ...(versions.k0s && { k0s: versions.k0s }),
     lost: [
       `every change to the cluster's objects since ${manifest.at}: objects created since then disappear, and deleted ones return`,
@@ -52,6 +59,7 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
       : ["the machine's own claim, fingerprint and disk records"],
     warnings: [
       ...versions.warnings,
+      ...warnOfNotRunning(notRunning),
       ...when(
         isInService && !isSameDocument,
         "the node's document differs from the backup's: the node's add-ons and manifests are applied to the restored cluster",
@@ -105,6 +113,7 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
     ],
     warnings: [
       ...versions.warnings,
+      ...warnOfNotRunning(notRunning),
       "a privileged pod, or one with the NET_ADMIN or NET_RAW capability, could lift or evade the block on purpose",
       "the machine gets the cluster's keys and data, on its system disk",
       "pods that are tied to a Node's name, or need anything outside the cluster, will not become ready",

@@ -1,6 +1,9 @@
 /** Tests `cctl backup run` with several nodes. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { ADMIN_KUBECONFIG_PATH } from "../../k0s/paths.ts";
+import { ok } from "../../lib/core/result.ts";
 import { installFakeBackups } from "../support/fake-backups.ts";
+import { FAKE_KUBECONFIG } from "../support/fake-nodes-api.ts";
 import { recordBaseline } from "../support/in-service.ts";
 import { createClusterSite } from "./cluster-site.ts";
 
@@ -63,4 +66,26 @@ test("backs up the other machines of a file if one is unreachable, and fails in 
     expect.stringMatching(/^c1:\n[^]*was stored[^]*w1:\nfailed\n$/),
     expect.stringContaining("failed to back up w1"),
   ]);
+});
+
+test("a backup names the workloads that were down, in its output, its file and its event", async () => {
+  await scheduleBackups(true);
+  const { machine, state } = site.node("c1");
+  const db = { metadata: { name: "db", namespace: "shop" }, spec: { replicas: 1 } };
+  const http: typeof machine.http = async ({ url }) =>
+    ok({ url, status: 200, body: Buffer.from(JSON.stringify({ items: url.includes("/statefulsets") ? [db] : [] })) });
+  Object.assign(machine, { http });
+  machine.put(ADMIN_KUBECONFIG_PATH, FAKE_KUBECONFIG);
+  const [notRunning, warning] = [["StatefulSet shop/db"], "down when the backup was made: StatefulSet shop/db"];
+  for (const command of ["backup run c1", "backup c1 --file b.age", "backup check b.age"])
+    expect((await site.cctl(command)).out).toContain(warning);
+  expect(JSON.parse((await site.cctl("backup run c1 -o json")).out)).toMatchObject({ notRunning });
+  expect(JSON.parse((await site.cctl("backup run -f cluster.yaml -o json")).out)).toMatchObject({
+    machines: [{ notRunning }, {}],
+  });
+  expect(JSON.parse((await site.cctl("backup check b.age -o json")).out)).toMatchObject({ manifest: { notRunning } });
+  expect(state.events.since(0).findLast(({ kind }) => kind === "backup")).toMatchObject({
+    severity: "warning",
+    message: expect.stringContaining(warning),
+  });
 });
