@@ -7,6 +7,7 @@ import type { Role } from "../config/document.ts";
 import type { MountReport } from "../disks/mounts.ts";
 import type { AddonReport } from "../k0s/charts/report.ts";
 import type { WorkloadReport } from "../k0s/workload/model.ts";
+import type { WorkerProfileStatus } from "../k0s/worker-profile/model.ts";
 import type { K0sStanding } from "../k0s/status.ts";
 import type { VipState } from "../k0s/vip/watch.ts";
 import type { Hardware } from "../lib/core/hardware.ts";
@@ -141,6 +142,8 @@ export interface NodeAnswer {
   readonly addons?: readonly AddonReport[];
   /** The watched workloads that are not ready. Absent on a worker, in a rehearsal, with the simulator and in older releases. */
   readonly workloads?: WorkloadReport;
+  /** Whether the kubelet has loaded the cluster's worker profile. Absent without a kubelet, or if it is unknown. */
+  readonly workerProfile?: WorkerProfileStatus;
   /** The status of scheduled backups. Absent if the node's document schedules none. */
   readonly backup?: BackupStanding;
   /** The volumes and their copies. Absent if the document has neither `volumes` nor `backup.volumes`. */

@@ -16,6 +16,7 @@ import { isSameChart } from "../config/chart-reference.ts";
 import { isExactChartVersion } from "../k0s/charts/model.ts";
 import { isStartupTaint } from "../k0s/labels/model.ts";
 import { describeVolumesChange } from "../k0s/volumes/plan.ts";
+import { changesWorkerProfile } from "../k0s/worker-profile/model.ts";
 import { describeVolumeBackups } from "./volume-backup-consequences.ts";
 
 const findByName = <T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined =>
@@ -189,6 +190,11 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
       proposal.role === "worker"
         ? "k0sworker restarts: the kubelet is briefly unavailable; pods keep running"
         : "k0scontroller restarts: this node's Kubernetes API is unavailable for about a minute; pods keep running",
+    );
+  }
+  if (changesWorkerProfile(running, proposal)) {
+    lines.push(
+      "the worker profile takes effect at the next k0s restart of each node that runs pods; `cctl cluster apply` restarts them, `cctl apply` does not",
     );
   }
   for (const addon of proposal.addons) lines.push(...describeAddon(addon, findByName(running.addons, addon.name)));

@@ -5,13 +5,12 @@
 import { parse } from "yaml";
 import { getValueAtPath } from "../config/path.ts";
 import type { AppError } from "../lib/core/app-error.ts";
-import { parseJson } from "../lib/core/json.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { requestWithKubeconfig } from "./membership/query.ts";
-import { K0S_DATA_DIR, KUBELET_KUBECONFIG_PATH } from "./paths.ts";
+import { K0S_DATA_DIR } from "./paths.ts";
+import { getProfileSetting, readWorkerProfile } from "./worker-profile/query.ts";
 
-const TIMEOUT_MS = 10_000;
 const PROBE_TIMEOUT_MS = 5_000;
 
 /** This file exists while k0s runs a node-local load balancer of any type. */
@@ -41,10 +40,10 @@ export async function isNodeLocalLbEnabled(
   k0sVersion: string,
   kubeconfig?: string,
 ): Promise<boolean | undefined> {
-  const profile = await readWorkerProfile(host, k0sVersion, kubeconfig);
+  const profile = await readWorkerProfile(host, k0sVersion, { kubeconfig });
   return profile === undefined
     ? undefined
-    : getValueAtPath(settingOf(profile, "nodeLocalLoadBalancing"), ["enabled"]) === true;
+    : getValueAtPath(getProfileSetting(profile, "nodeLocalLoadBalancing"), ["enabled"]) === true;
 }
 
 /** Sends a request through the balancer. Returns undefined on a node that has none. */
@@ -60,7 +59,10 @@ export const readNodeLocalLbBackends = async (host: Host): Promise<readonly stri
 /** Returns the cluster's settings that name images, as this node last got them. Both are undefined before it joins. */
 export async function readCachedImageSettings(host: Host): Promise<Record<"balancer" | "pauseImage", unknown>> {
   const profile = await readCachedProfile(host);
-  return { balancer: settingOf(profile, "nodeLocalLoadBalancing"), pauseImage: settingOf(profile, "pauseImage") };
+  return {
+    balancer: getProfileSetting(profile, "nodeLocalLoadBalancing"),
+    pauseImage: getProfileSetting(profile, "pauseImage"),
+  };
 }
 
 async function readCachedProfile(host: Host): Promise<unknown> {
@@ -79,28 +81,7 @@ async function readCachedProfile(host: Host): Promise<unknown> {
 export const fetchControllerEndpoints = async (host: Host, k0sVersion: string): Promise<readonly string[]> =>
   controllersIn(await readWorkerProfile(host, k0sVersion));
 
-function settingOf(profile: unknown, key: string): unknown {
-  const setting = getValueAtPath(profile, ["data", key]);
-  return typeof setting === "string" ? parseJson(setting) : undefined;
-}
-
 function controllersIn(profile: unknown): readonly string[] {
-  const addresses = settingOf(profile, "apiServerAddresses");
+  const addresses = getProfileSetting(profile, "apiServerAddresses");
   return Array.isArray(addresses) ? addresses.filter((each) => typeof each === "string") : [];
-}
-
-/** Fetches k0s's worker ConfigMap, or returns undefined if the cluster does not return it. */
-async function readWorkerProfile(
-  host: Host,
-  k0sVersion: string,
-  kubeconfig = KUBELET_KUBECONFIG_PATH,
-): Promise<unknown> {
-  const minor = /^v(\d+\.\d+)\./.exec(k0sVersion)?.[1];
-  if (minor === undefined) return undefined;
-  const path = `/api/v1/namespaces/kube-system/configmaps/worker-config-default-${minor}`;
-  const response = await requestWithKubeconfig(host, kubeconfig, path, { timeoutMs: TIMEOUT_MS });
-  if (response?.ok !== true || response.value.status !== 200) return undefined;
-  const profile = parseJson(new TextDecoder().decode(response.value.body));
-  const data = getValueAtPath(profile, ["data"]);
-  return typeof data === "object" && data !== null ? profile : undefined;
 }

@@ -10,6 +10,8 @@ export const K0S_MANIFESTS_DIR = `${K0S_DATA_DIR}/manifests`;
 /** k0s imports every image bundle in this directory, at its start and whenever one changes. */
 export const K0S_IMAGES_DIR = `${K0S_DATA_DIR}/images`;
 export const KUBELET_KUBECONFIG_PATH = `${K0S_DATA_DIR}/kubelet.conf`;
+/** k0s writes the worker profile to this file just before it starts the kubelet. */
+export const KUBELET_CONFIG_PATH = `${K0S_RUN_DIRECTORY}/kubelet/config.yaml`;
 export const kubeletCertificatePath = (kubeletDirectory: string, purpose: "client" | "server"): string =>
   `${kubeletDirectory}/pki/kubelet-${purpose}-current.pem`;
 /** The cluster admin's kubeconfig, which exists only on controllers. */

@@ -235,6 +235,13 @@ export interface RollBackPhase extends Phase {
   readonly nodes: readonly NodeSnapshot[];
 }
 
+export interface WorkerProfilePhase extends MachinePhase<"load-profile"> {
+  /** Every machine in service that has a kubelet, whether or not it needs a restart. */
+  readonly kubelets: readonly PlannedMachine[];
+  /** True if an earlier phase changes the profile. */
+  readonly isChanging: boolean;
+}
+
 export type ApplyPhase =
   | DeparturePhase<"remove-members">
   | RollBackPhase
@@ -250,6 +257,7 @@ export type ApplyPhase =
   | SharedChangePhase
   | RollingChangePhase
   | MachinePhase<"update-nodes">
+  | WorkerProfilePhase
   | MachinePhase<"restore">
   | MachinePhase<"join">;
 

@@ -119,6 +119,7 @@ export function createDaemonServices(start: DaemonStart) {
     diskMove,
     addons: watches.addons.addons,
     workloads: watches.workloads.report,
+    workerProfile: watches.workerProfile.status,
     etcd: watches.etcd.health,
     datastore: watches.datastore.datastore,
     healthProblems: watches.healthProblems,
@@ -153,6 +154,7 @@ export function createDaemonServices(start: DaemonStart) {
     },
     status: {
       ...status,
+      refreshWatches: watches.workerProfile.refresh,
       invalidate() {
         status.invalidate();
         // A request may have changed the operator CA without starting an operation.

@@ -126,6 +126,8 @@ export interface StatusService {
   recent(): Promise<NodeAnswer>;
   /** Drops the cached status, because something may have changed. */
   invalidate(): void;
+  /** Updates the checks that are polled too seldom for a client that verifies a change. */
+  refreshWatches?(): Promise<void>;
   disks(): Promise<Result<readonly DiskAnswer[], AppError>>;
   config(): Promise<ConfigStatusAnswer>;
 }

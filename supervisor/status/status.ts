@@ -97,6 +97,7 @@ export interface NodeStatusDependencies extends Partial<HealthSource> {
   readonly addons?: () => NodeAnswer["addons"];
   /** Returns the workloads that are not ready from the workload watch. */
   readonly workloads?: () => NodeAnswer["workloads"];
+  readonly workerProfile?: () => NodeAnswer["workerProfile"];
   /** Returns the etcd members from the etcd watch. */
   readonly etcd?: () => NodeAnswer["etcd"];
   readonly datastore?: () => NodeAnswer["datastore"];
@@ -243,7 +244,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const nowMs = host.clock.nowMs();
     const phase = phaseOf(bootstrap);
     const addons = input.addons?.() ?? [];
-    const workloads = input.workloads?.();
+    const [workloads, workerProfile] = [input.workloads?.(), input.workerProfile?.()];
     // An overlay address never counts as lost. A down overlay has its own check, and a DHCP reservation would not help.
     const overlayAddresses = overlay.flatMap((each) => each.addresses.map((cidr) => cidr.split("/")[0] ?? ""));
     const etcd = input.etcd?.();
@@ -328,6 +329,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       ...(handover === undefined ? {} : { handover }),
       ...(addons.length === 0 ? {} : { addons }),
       ...(workloads && { workloads }),
+      ...(workerProfile && { workerProfile }),
       ...(backup && { backup: backup.standing }),
       ...(volumeBackup && { volumeBackup }),
       config: {

@@ -61,6 +61,7 @@ import { createUpsWatcher } from "./ups-watch.ts";
 import { createVipInterfaceWatcher } from "./vip-interface-watch.ts";
 import { createVipWatcher } from "./vip-watch.ts";
 import { createWorkloadWatcher } from "./workload-watch.ts";
+import { createWorkerProfileWatcher } from "./worker-profile-watch.ts";
 import { type Watcher, recordWatcherEvents } from "../node/watch-loop.ts";
 
 type DaemonDependencies = CniHandoverWatchDependencies &
@@ -224,6 +225,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     }),
     balancer: createMissingBalancerWatcher({ ...ports("balancer.json"), node }),
     balancerReach,
+    workerProfile: createWorkerProfileWatcher({ ...ports("worker-profile.json"), node }),
     restore: createRestoredWorkloadWatcher({ host, state, emit, node, isBalancerDown: balancerReach.isDown }),
     manifests: createManifestStackReconciler({
       ...ports("manifests.json"),
@@ -258,6 +260,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
         ownMachineWatches.membership,
         ownMachineWatches.restore,
         ownMachineWatches.kubeconfigs,
+        ownMachineWatches.workerProfile,
         unlockRecord,
       ].forEach((each) => each?.wake()),
     /** Runs the watches that apply to this machine until the signal aborts. */

@@ -11,6 +11,7 @@ import * as pause from "./applications/pause.ts";
 import * as restore from "./applications/restore.ts";
 import * as shop from "./applications/shop.ts";
 import * as volumes from "./applications/volumes.ts";
+import { expectWorkerProfileLoaded } from "./applications/worker-profile.ts";
 import { describeRealLife } from "./cluster-life/describe-life.ts";
 import { expectControllerAndWorkerForm, expectSingleNodeForms } from "./outages/clusters.ts";
 
@@ -68,6 +69,10 @@ describeRealLife("a worker that gets volumes in service", (step) => {
 
 describeRealLife("add-ons", (step) => {
   for (const [title, run] of ADDON_SOURCE_STEPS) step(title, run);
+});
+
+describeRealLife("a worker profile", (step) => {
+  step("is loaded by every kubelet when the apply ends", expectWorkerProfileLoaded);
 });
 
 describeRealLife("the example with one node", (step) => {

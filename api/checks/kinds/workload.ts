@@ -108,6 +108,19 @@ export const WORKLOAD_CHECK_KINDS = {
     isSentence: true,
     isUrgent: true,
   },
+  "worker-profile-not-loaded": {
+    name: "worker profile",
+    meaning:
+      "The cluster's worker profile has changed since this node's k0s started, so the kubelet has other settings.",
+    severity: "degraded",
+    rank: "declared",
+    summary: "the kubelet has not loaded its new settings",
+    fix: "run `cctl cluster apply`, or restart k0s on the node with `cctl restart`",
+    graceMs: 0,
+    apply: "declared",
+    area: "status",
+    isSentence: true,
+  },
   "restore-unfinished": {
     name: "restore",
     meaning: "After a restore, the Nodes and workloads of the backup are not all running yet.",

@@ -14,6 +14,7 @@ import type { ApplySession } from "../session.ts";
 import { executeStorageAdditions } from "./add-storage.ts";
 import { restoreFounder, runFirstBoots } from "./first-boots.ts";
 import { growCluster } from "./grow.ts";
+import { executeProfileRestarts } from "./load-profile.ts";
 import { executeMoves, executeReboots } from "./move-machines.ts";
 import { drainMachines, removeMembers, resetMachines } from "./remove-machines.ts";
 import { executeNodeUpdates } from "./update-nodes.ts";
@@ -47,6 +48,7 @@ export function executeClusterPlan(session: ApplySession, plan: ClusterPlan): Pr
     "shared-change": executeSharedChange,
     "rolling-change": executeRollingChange,
     "update-nodes": executeNodeUpdates,
+    "load-profile": executeProfileRestarts,
     restore: (run) => restoreFounder(session, run, plan),
     join: (run, phase) => runFirstBoots(session, run, plan, phase),
   };

@@ -22,6 +22,7 @@ import { lintSpace } from "./space.ts";
 import { addStorage, changesOnlyStorage } from "./storage.ts";
 import { toTunnelFields } from "./tunnel.ts";
 import { upgradesKubernetes, withK0sChanges } from "./versions.ts";
+import { loadWorkerProfile } from "./worker-profile.ts";
 
 const DEFAULT_BATCH_SIZE = 10;
 /** By default the batches grow so that there are no more than this, which keeps a change within its time limit. */
@@ -51,6 +52,7 @@ export function planCluster(found: ClusterSnapshot): ClusterPlan {
     ...changeMachinesInService(snapshot),
     joinNewMachines(snapshot),
     updateKubernetesNodes(snapshot),
+    loadWorkerProfile(snapshot),
   ];
   const problems = [
     ...snapshot.problems,

@@ -51,6 +51,7 @@ export const STATUS_ROUTES: readonly Route[] = [
     summary: "Get the node's identity and full status",
     needsNoState: true,
     async run(context) {
+      if (context.requester.kind === "operator") await context.services.status.refreshWatches?.();
       const node = await readCachedOrFreshNodeStatus(context);
       return cachedNodeResponse(node, () => jsonResponse(200, node));
     },
