@@ -163,13 +163,15 @@ export interface RestoreProgress {
   readonly state: "none" | "waiting" | "overdue" | "finished";
   /** The Nodes and workloads that are not running yet, each with the reason. */
   readonly missing: readonly string[];
-  /** Commands that you can run to bring the missing workers back. */
+  /** What you can do about the missing workers, or in a rehearsal about workloads that were already down. */
   readonly hints: readonly string[];
   /**
    * The pods that are not waited for: after `cctl cluster recover`, those whose volumes were on lost controllers, and in
    * a rehearsal, further replicas that cannot be scheduled on one machine.
    */
   readonly stranded?: readonly string[];
+  /** What is not running, but is not waited for because it was already down when the backup was made. */
+  readonly alreadyDown?: readonly string[];
   /** The time from the start of a rehearsal until its workload ran. */
   readonly durationSeconds?: number;
   readonly firstBoot?: FirstBootRestore;

@@ -47,6 +47,7 @@ export interface PostRestoreWorkloadStatus {
   readonly missing?: readonly string[];
   readonly hints?: readonly string[];
   readonly stranded?: readonly string[];
+  readonly alreadyDown?: readonly string[];
   readonly durationSeconds?: number;
 }
 

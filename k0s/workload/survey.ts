@@ -51,7 +51,7 @@ const MAX_EXPLAINED_PODS = 3;
 const hasTooFewPods = ({ ready, wanted, isRollingOut }: WorkloadStatus): boolean => ready < wanted || isRollingOut;
 
 /** Applies the label. A workload's own label beats that of its namespace. */
-async function selectWatched(
+export async function selectWatched(
   host: Host,
   workloads: readonly ListedWorkload[],
 ): Promise<Result<readonly WatchedWorkload[], AppError>> {

@@ -3,6 +3,7 @@
  * are running and a write has succeeded.
  */
 import { formatClusterFileRemovalHint } from "../../config/cluster/removal-hint.ts";
+import { formatNameList } from "../../lib/core/name-list.ts";
 import type { RestoreProgress } from "../../api/restore.ts";
 import type { KeyValueRepository } from "../../state/meta.ts";
 import { type PostRestoreWorkloadStatus, readClusterDataTimestamps, readRestoreRecord } from "../../state/restored.ts";
@@ -24,12 +25,13 @@ export function readPostRestoreWorkloadStatus(
 
 export function readRestoreProgress(meta: Pick<KeyValueRepository, "get">): RestoreProgress {
   const awaited = readPostRestoreWorkloadStatus(meta);
-  const { state = "none", missing = [], hints = [], stranded = [], durationSeconds } = awaited ?? {};
+  const { state = "none", missing = [], hints = [], stranded = [], alreadyDown = [], durationSeconds } = awaited ?? {};
   return {
     state,
     missing,
     hints,
     ...(stranded.length > 0 && { stranded }),
+    ...(alreadyDown.length > 0 && { alreadyDown }),
     ...(durationSeconds !== undefined && { durationSeconds }),
   };
 }
@@ -52,3 +54,11 @@ export function formatMissingWorkerHints(
     `if ${name} is permanently gone: kubectl delete node ${name}; ${formatClusterFileRemovalHint(name)}`,
   ]);
 }
+
+/** A rehearsal gets the newest copy of each volume, so an older backup file alone does not help against damaged data. */
+export const formatOlderCopyHints = (workloads: readonly string[]): readonly string[] =>
+  workloads.length === 0
+    ? []
+    : [
+        `already down when the backup was made: ${formatNameList(workloads, 5)}; rehearse an older backup (cctl backup list ORIGINAL), or if a volume's data is damaged, restore an older copy on the original (cctl volume restore ORIGINAL CLAIM --snapshot ID) and back it up again`,
+      ];

@@ -44,7 +44,7 @@ export async function inspectRehearsal(
   const text = deriveRehearsalDocument(originalText, document);
   const record = {
     of: { cluster: manifest.cluster.name, backupAt: manifest.at },
-    plan: describeRehearsalPlan(isolation.value, manifest),
+    plan: describeRehearsalPlan(isolation.value),
     documentSha256: sha256Of(text),
     rules: renderRehearsalRules(isolation.value),
     ...(document.backup?.volumes && { copies: document.backup }),

@@ -60,10 +60,7 @@ export function planIsolation(input: IsolationInput): Result<RehearsalIsolation,
   });
 }
 
-export function describeRehearsalPlan(
-  { originalAddresses, downloadPorts }: RehearsalIsolation,
-  { notRunning = [] }: BackupManifest,
-): RehearsalPlan {
+export function describeRehearsalPlan({ originalAddresses, downloadPorts }: RehearsalIsolation): RehearsalPlan {
   return {
     blocked: [
       "every connection that a pod opens to the outside, including DNS queries and pods on the host's network",
@@ -77,12 +74,7 @@ export function describeRehearsalPlan(
         : `afterwards: DHCP, DNS and NTP servers, and TCP ports ${downloadPorts.join(", ")} for images and charts`,
       "whoever connects to it",
     ],
-    untested: [
-      "Jobs, and pods that have no owner",
-      ...notRunning.flatMap((id) =>
-        id.startsWith("Node ") ? [] : `${id}: it was already down when the backup was made`,
-      ),
-    ],
+    untested: ["Jobs, and pods that have no owner"],
   };
 }
 

@@ -1,5 +1,6 @@
 import { asChecks } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
+import { formatRunningWorkload } from "../../api/messages/restored-workload.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { type RestoreRecord, recordRestoreTime, writeRestoreRecord } from "../../state/restored.ts";
@@ -96,6 +97,7 @@ function setUpRestoredCluster(notRunning: readonly string[] = [], record?: Resto
     state,
     emit: () => {},
     node: () => ({ name: "n1" }),
+    stacks: () => ["shop"],
     isBalancerDown: async () => balancer.isDown,
   });
   const after = async (seconds: number) => {
@@ -193,6 +195,7 @@ test("does not wait for anything that was already down at backup time", async ()
   const { lists, after } = setUpRestoredCluster(notRunning);
   breakSome(lists);
   expect((await after(0)).missing).toEqual([]);
+  expect(formatRunningWorkload(await after(10))).toMatch(/except for what was already down.*Node w1.*apps\/web/);
 });
 
 test("waits for one pod of a workload that was only partly ready at backup time", async () => {
@@ -263,21 +266,54 @@ test("names the missing directory that a restored pod waits for, but not one wit
   ]);
 });
 
-test("a rehearsal does not wait for further replicas that cannot be scheduled, and suggests nothing for workers", async () => {
+function setUpRehearsal(notRunning: readonly string[]) {
   const rehearsal = {
     of: { cluster: "shop", backupAt: "" },
     plan: { blocked: [], reachable: [], untested: [] },
     documentSha256: "",
     rules: "",
   };
-  const workload = { sinceMs: NOW_MS, notRunning: [], state: "waiting" } as const;
-  const { lists, after } = setUpRestoredCluster([], {
-    datastore: "etcd",
-    controllers: [],
-    former: [],
-    workload,
-    rehearsal,
-  });
+  const workload = { sinceMs: NOW_MS, notRunning, state: "waiting" } as const;
+  return setUpRestoredCluster([], { datastore: "etcd", controllers: [], former: [], workload, rehearsal });
+}
+
+const MANIFEST_PATH = "/var/lib/k0s/manifests/shop/web.yaml";
+const WEB = { apiVersion: "apps/v1", kind: "Deployment", metadata: metadata("web"), spec: { replicas: 2 } };
+
+test("a rehearsal only names a workload that was already down and is not from the document", async () => {
+  const { lists, after } = setUpRehearsal(["Deployment apps/web"]);
+  lists["deployments"] = [WEB];
+  lists["pods"]?.splice(2, 1, pod("a", "ReplicaSet web-1", "n1", CRASHING));
+  await after(0);
+  expect(await after(10)).toMatchObject({ state: "finished", alreadyDown: ["Deployment apps/web"] });
+});
+
+test("a rehearsal waits for an add-on and a workload of the document that the backup lacks", async () => {
+  const { host, after } = setUpRehearsal([]);
+  host.put(MANIFEST_PATH, JSON.stringify(WEB));
+  host.put("/etc/k0s/k0s.yaml", "spec: { extensions: { helm: { charts: [{ name: db, namespace: apps }] } } }");
+  expect((await after(0)).missing).toEqual(["add-on db: not installed", "Deployment apps/web: not found"]);
+});
+
+test.each(["Deployment apps/web", "Deployment apps/web (partly)"])(
+  "a rehearsal waits for a workload that the backup lists as %p, and suggests an older copy",
+  async (key) => {
+    const { host, lists, after } = setUpRehearsal([key]);
+    host.put(MANIFEST_PATH, JSON.stringify(WEB));
+    lists["deployments"] = [WEB];
+    lists["replicasets"] = [{ metadata: metadata("web-1", "Deployment web"), spec: { replicas: 2 } }];
+    lists["pods"]?.push(pod("web-1-b", "ReplicaSet web-1", "n1", CRASHING));
+    await after(0);
+    expect(await after(10)).toMatchObject({
+      state: "waiting",
+      missing: ["Deployment apps/web: 1 of 2 pods ready (CrashLoopBackOff)"],
+      hints: [expect.stringMatching(/^already down when the backup was made: Deployment apps\/web; .*older copy/)],
+    });
+  },
+);
+
+test("a rehearsal does not wait for further replicas that cannot be scheduled, and suggests nothing for workers", async () => {
+  const { lists, after } = setUpRehearsal([]);
   const unschedulable = (name: string) => ({
     metadata: metadata(name, "ReplicaSet web-1"),
     status: { conditions: [{ type: "PodScheduled", reason: "Unschedulable" }] },

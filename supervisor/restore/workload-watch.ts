@@ -2,6 +2,7 @@
  * After a restore, keeps the node degraded until the backup's Nodes and workloads are running again and a write has
  * succeeded, and reports what is missing.
  */
+import { createRehearsalRequirementsReader, idOfWorkloadKey } from "./rehearsal-workloads.ts";
 import type { HealthProblem } from "../../api/checks/model.ts";
 import { formatDefragCommand } from "../../api/messages/datastore.ts";
 import { formatRunningWorkload } from "../../api/messages/restored-workload.ts";
@@ -10,6 +11,7 @@ import { isQuotaExceededError, writeTestLease } from "../../k0s/datastore/api-se
 import { listBoundVolumes } from "../../k0s/volumes/bound.ts";
 import { type ClusterWorkloadState, findMissingWorkloads } from "../../k0s/workload/missing.ts";
 import { readClusterWorkloads } from "../../k0s/workload/snapshot.ts";
+import { ok } from "../../lib/core/result.ts";
 import {
   type PostRestoreWorkloadStatus,
   readRehearsalRecord,
@@ -19,6 +21,7 @@ import {
 import { createRestoredAlarmClearer, isRestoredDataStarting } from "./clear-alarms.ts";
 import {
   formatMissingWorkerHints,
+  formatOlderCopyHints,
   readPostRestoreWorkloadStatus,
   readRestoreProgress,
   RESTORE_WORKLOAD_TIMEOUT_MS,
@@ -34,9 +37,11 @@ export interface RestoredWorkloadWatchDependencies extends Omit<
   readonly node: () => { readonly name: string } | undefined;
   /** Polls this node's load balancer immediately and returns true if it reaches no controller. */
   readonly isBalancerDown: () => Promise<boolean>;
+  /** Returns the manifest stacks of the document. */
+  readonly stacks: () => readonly string[];
 }
 
-type Findings = Pick<RestoreProgress, "missing" | "hints" | "stranded">;
+type Findings = Pick<RestoreProgress, "missing" | "hints" | "stranded" | "alreadyDown">;
 
 const WAITING_POLL_MS = 3_000;
 const POLL_MS = 60_000;
@@ -67,6 +72,7 @@ export function createRestoredWorkloadWatcher(
 ): Watcher & { readonly healthProblems: () => readonly HealthProblem[] } {
   const { host, state } = ports;
   const clearAlarms = createRestoredAlarmClearer(ports);
+  const readRehearsalRequirements = createRehearsalRequirementsReader(host, ports.stacks);
   let runningSinceMs: number | undefined;
 
   /** Lists the pods whose volumes are on a controller that the recovery has removed. */
@@ -108,8 +114,18 @@ export function createRestoredWorkloadWatcher(
     const isRehearsal = readRehearsalRecord(state.meta) !== undefined;
     const lost = isRecovery === true && !isNewMachine ? await listStrandedPods(snapshot.value) : [];
     const stranded = isRehearsal ? listSurplusReplicas(snapshot.value) : lost;
-    const criteria = { sinceMs, untilMs, ignored: notRunning, ownNode, stranded: new Set(stranded) };
-    const found = findMissingWorkloads(snapshot.value, criteria);
+    const criteria = { sinceMs, untilMs, ownNode, stranded: new Set(stranded) };
+    // The simulator runs no pods.
+    const isStrict = isRehearsal && state.baseline.get()?.k0sVersion.endsWith("-sim") !== true;
+    const required = isStrict ? await readRehearsalRequirements(notRunning) : ok({ ignored: notRunning, absent: [] });
+    if (!required.ok) return { missing: [`the Kubernetes API: ${required.error.message}`], hints: [] };
+    const { ignored, absent } = required.value;
+    const found = [...findMissingWorkloads(snapshot.value, { ...criteria, ignored }), ...absent];
+    const awaited = new Set(found.map(({ id }) => id));
+    const alreadyDown = findMissingWorkloads(snapshot.value, { ...criteria, ignored: [] }).flatMap(({ id }) =>
+      awaited.has(id) ? [] : id,
+    );
+    const wereDown = notRunning.map(idOfWorkloadKey).filter((id) => awaited.has(id));
     const causes = found.length === 0 ? [] : await describeAwaitedDirectories(snapshot.value);
     const lines = [...found.map(({ id, reason }) => `${id}: ${reason}`), ...causes];
     const overflow = lines.length > MAX_LISTED ? [`and ${lines.length - MAX_LISTED} more`] : [];
@@ -117,7 +133,10 @@ export function createRestoredWorkloadWatcher(
     return {
       missing: [...balancer, ...lines.slice(0, MAX_LISTED), ...overflow],
       // In a rehearsal, these commands would act on the original's workers.
-      hints: isRehearsal ? [] : formatMissingWorkerHints(workers.slice(0, MAX_HINTED_WORKERS)),
+      hints: isRehearsal
+        ? formatOlderCopyHints(wereDown)
+        : formatMissingWorkerHints(workers.slice(0, MAX_HINTED_WORKERS)),
+      alreadyDown,
       ...((isRecovery ?? isRehearsal) && { stranded }),
     };
   }

@@ -226,7 +226,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     balancer: createMissingBalancerWatcher({ ...ports("balancer.json"), node }),
     balancerReach,
     workerProfile: createWorkerProfileWatcher({ ...ports("worker-profile.json"), node }),
-    restore: createRestoredWorkloadWatcher({ host, state, emit, node, isBalancerDown: balancerReach.isDown }),
+    restore: createRestoredWorkloadWatcher({ host, state, emit, node, stacks, isBalancerDown: balancerReach.isDown }),
     manifests: createManifestStackReconciler({
       ...ports("manifests.json"),
       stateDir: paths.stateDir,

@@ -93,7 +93,14 @@ async function expectRestoreClearsAlarm(host: Host): Promise<void> {
   writeRestoreRecord(state.meta, { datastore: "etcd", controllers: [], former: [], workload });
   state.meta.set("in-service-at-ms", "1");
   recordRestoreTime(state.meta, workload.sinceMs);
-  const ports = { host, state, emit: () => {}, node: () => undefined, isBalancerDown: async () => false };
+  const ports = {
+    host,
+    state,
+    emit: () => {},
+    node: () => undefined,
+    stacks: () => [],
+    isBalancerDown: async () => false,
+  };
   await createRestoredWorkloadWatcher(ports).round();
   expect([await put(), await readEtcdStatus(host)]).toMatchObject([{ ok: true }, { value: { alarms: [] } }]);
 }

@@ -72,7 +72,7 @@ export async function concludeRehearsal(
     ...(running.ok ? [] : (running.error.details ?? [formatErrorOnOneLine(running.error)])),
   ];
   const isPassed = running.ok && missing.length === 0;
-  const { stranded = [], durationSeconds } = running.ok ? running.value : {};
+  const { stranded = [], alreadyDown = [], durationSeconds } = running.ok ? running.value : {};
   const time = durationSeconds === undefined ? "" : ` after ${formatShortDuration(durationSeconds)}`;
   const lines = [
     isPassed
@@ -89,6 +89,7 @@ export async function concludeRehearsal(
       ...(rehearsal?.untested ?? []),
       ...(volumeScope === undefined ? ["the data of volumes, because the document has no backup.volumes"] : []),
       ...items.flatMap((item) => (item.action === "empty" ? formatVolumeRestoreItem(item) : [])),
+      ...alreadyDown.map((id) => `${id}: it was already down when the backup was made`),
       ...stranded.map((pod) => `${pod}: a further replica that cannot be scheduled on this one machine`),
     ]),
     ...formatWarnings(warnings),

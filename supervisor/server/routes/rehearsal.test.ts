@@ -67,7 +67,9 @@ test("the plan takes the volumes of every Node, and lists what is blocked and wh
     "192.168.1.11, 192.168.1.12, 192.168.1.13, 192.168.1.21, 192.168.1.100",
   );
   expect(answer.rehearsal?.reachable.join()).toContain("TCP ports 80, 443, 5000");
-  expect(answer.rehearsal?.untested.join()).toContain("Deployment shop/old");
+  expect(answer.rehearsal?.untested.join()).not.toContain("Deployment shop/old");
+  expect(answer.warnings).toContain("down when the backup was made: Deployment shop/old");
+  expect(answer.backup.notRunning).toEqual(["Deployment shop/old"]);
   expect(answer.warnings.join()).toContain("a privileged pod");
   expect(snapshot()).toBe(before);
 });
