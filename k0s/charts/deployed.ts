@@ -17,7 +17,7 @@ import { parseKubectlListItems } from "./volumes.ts";
 type Charts = ReadonlyMap<string, ChartState>;
 
 const LIMITS = { timeoutMs: 10_000, maxBytes: 16 * 1024 * 1024 };
-const MAX_RECORD_BYTES = 64 * 1024 * 1024;
+const MAX_RECORD_BYTES = 32 * 1024 * 1024;
 
 /** The messages of k0s for a chart repository and for an OCI registry. */
 const REPOSITORY_ERRORS = [
@@ -29,7 +29,7 @@ const findRepositoryError = (error: string): string | undefined =>
   REPOSITORY_ERRORS.flatMap((pattern) => pattern.exec(error)?.[1] ?? [])[0];
 
 /** Helm stores a release as compressed JSON in base64, which the Secret encodes once more. */
-function decodeRelease(secret: unknown): unknown {
+export function decodeHelmRelease(secret: unknown): unknown {
   try {
     const encoded = Buffer.from(String(getValueAtPath(secret, ["data", "release"])), "base64").toString();
     const json = loadNodeZlib().gunzipSync(Buffer.from(encoded, "base64"), { maxOutputLength: MAX_RECORD_BYTES });
@@ -47,7 +47,7 @@ async function readLastRelease(host: Host, { name, namespace }: HelmRelease): Pr
   if (response?.ok !== true || response.value.status !== 200) return undefined;
   const revisionOf = (secret: unknown): number => Number(getValueAtPath(secret, ["metadata", "labels", "version"]));
   const secrets = parseKubectlListItems(new TextDecoder().decode(response.value.body)) ?? [];
-  return decodeRelease(secrets.toSorted((a, b) => revisionOf(b) - revisionOf(a))[0]);
+  return decodeHelmRelease(secrets.toSorted((a, b) => revisionOf(b) - revisionOf(a))[0]);
 }
 
 function isWantedVersion({ wanted, chartName = "" }: ChartState, deployed: string): boolean {

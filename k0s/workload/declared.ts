@@ -1,10 +1,9 @@
 /** Reads which workloads the manifest stacks and the Helm releases declare, so that a missing one is noticed. */
 import { getValueAtPath } from "../../config/path.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import { loadNodeZlib } from "../../lib/core/builtin.ts";
-import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import { decodeHelmRelease } from "../charts/deployed.ts";
 import { readStackManifests, readStackVersion } from "../manifests/query.ts";
 import { type ManifestObject, parseManifestObjects } from "../objects/batch.ts";
 import { textAt } from "./fields.ts";
@@ -13,8 +12,6 @@ import { listAllPages } from "./snapshot.ts";
 
 /** The stacks in which k0s keeps its own workloads, with those that the others depend on first. */
 export const K0S_STACKS = ["kuberouter", "calico", "kubeproxy", "coredns", "konnectivity", "metricserver"] as const;
-
-const MAX_RELEASE_BYTES = 32 * 1024 * 1024;
 
 function listWorkloads(objects: readonly ManifestObject[], defaultNamespace: string): readonly WorkloadIdentity[] {
   return objects.flatMap(({ apiVersion, kind, whole }) => {
@@ -36,15 +33,8 @@ export function createStackWorkloadReader(host: Host): (stack: string) => Promis
   };
 }
 
-/** Helm stores a release as compressed JSON in Base64, which the Secret encodes once more. */
 export function parseReleaseWorkloads(secret: unknown): readonly WorkloadIdentity[] {
-  const compressed = Buffer.from(Buffer.from(textAt(secret, "data", "release") ?? "", "base64").toString(), "base64");
-  let release: unknown;
-  try {
-    release = parseJson(loadNodeZlib().gunzipSync(compressed, { maxOutputLength: MAX_RELEASE_BYTES }).toString());
-  } catch {
-    return [];
-  }
+  const release = decodeHelmRelease(secret);
   // Only the workloads are parsed, because a chart's other objects may take megabytes.
   const texts = (textAt(release, "manifest") ?? "")
     .split(/^---$/m)
