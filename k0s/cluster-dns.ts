@@ -6,10 +6,7 @@ import { parseJson } from "../lib/core/json.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { parseNodeReadiness } from "./membership/parse.ts";
 import { queryNodePods, requestAsKubelet } from "./membership/query.ts";
-import { K0S_RUN_DIRECTORY } from "./paths.ts";
-
-/** k0s writes this file when it starts the kubelet. */
-const KUBELET_CONFIG_PATH = `${K0S_RUN_DIRECTORY}/kubelet/config.yaml`;
+import { KUBELET_CONFIG_PATH } from "./paths.ts";
 
 const TIMEOUT_MS = 4_000;
 

@@ -6,6 +6,7 @@ import type { Document } from "../../config/document.ts";
 import { getValueAtPath } from "../../config/path.ts";
 import { isSameJson } from "../../lib/core/canonical-json.ts";
 import { isMap } from "../merge.ts";
+import { listAt } from "../workload/fields.ts";
 
 export interface WorkerProfileStatus {
   /** A hash of the kubelet's settings in the cluster's profile. It changes when k0s publishes new ones. */
@@ -15,11 +16,6 @@ export interface WorkerProfileStatus {
   /** False if the kubelet does not respond to its health check, for example because a setting makes it exit. */
   readonly isKubeletRunning: boolean;
 }
-
-const listAt = (value: unknown, ...path: readonly string[]): readonly unknown[] => {
-  const list = getValueAtPath(value, path);
-  return Array.isArray(list) ? list : [];
-};
 
 /** Corium's nodes use the profile `default`. k0s adds the feature gates to it, unless they are for other components. */
 const declaredProfileOf = ({ k0s: { patch } }: Document) => ({
