@@ -57,8 +57,12 @@ function toReading({ workload: { name, kind, origin, message }, verdict, cause }
       ? `see why it exits with \`kubectl logs ${target} --all-containers --previous\``
       : `see the details with \`kubectl describe pods -n ${namespace}\` and \`kubectl events -n ${namespace}\``;
   // The count of pods is left out, so that the line on the console has room for the cause.
-  const summary = `${name} is not ready (${cause?.text ?? message})`;
-  return { code: CODES[origin], subject: name, cause: message, fix, summary, isSubsiding: verdict === "recovering" };
+  const isSubsiding = verdict === "recovering";
+  const summary =
+    isSubsiding && cause === undefined
+      ? `${name} has just started`
+      : `${name} is not ready (${cause?.text ?? message})`;
+  return { code: CODES[origin], subject: name, cause: message, fix, summary, isSubsiding };
 }
 
 function capChecks(problems: readonly HealthProblem[]): readonly HealthProblem[] {
