@@ -54,7 +54,7 @@ export function describeProblemEvent(problem: HealthProblem): {
 /** Joins several faults of one kind into the one check that reports them, or into none. */
 export function joinProblems(problems: readonly HealthProblem[]): readonly HealthProblem[] {
   const [first] = problems;
-  if (first === undefined) return [];
+  if (first === undefined || problems.length === 1) return problems;
   const join = (texts: readonly string[]): string => [...new Set(texts)].join("; ");
   const subjects = problems.flatMap(({ subject }) => subject ?? []);
   return [

@@ -94,8 +94,9 @@ groups:
           description: Run `cctl disk usage {{ $labels.instance }}`.
           runbook: docs/reference/checks.md#space-full
 
+      # This rule is for nodes up to 0.2.1. Later ones raise CoriumUrgentCheckFailing.
       - alert: CoriumNodePressure
-        expr: corium_node_pressure == 1
+        expr: corium_node_pressure == 1 unless on (job, instance) corium_check_failure{check="pressure"}
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -74,6 +74,15 @@ test("suggests a restart against DiskPressure only once there is space", async (
   expect(await describe()).toEndWith("`cctl disk usage NODE`");
 });
 
+test("the summary of DiskPressure names the filesystem that causes it", async () => {
+  const { disk, space } = createSpaceTestNode();
+  disk.freeInodes = 400;
+  const kubernetes = { service: "k0sworker.service", nodePressure: ["DiskPressure"] };
+  expect(findSpaceProblems((await space.filesystems()) ?? [], kubernetes).at(-1)?.summary).toBe(
+    "the disk for /var is almost out of inodes (DiskPressure)",
+  );
+});
+
 test("status, the console and the metrics show a full disk, and an unreadable one is not healthy", async () => {
   const { disk, space, state, fake } = createSpaceTestNode();
   markBootstrapped(state);

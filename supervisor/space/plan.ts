@@ -1,5 +1,5 @@
 /** Decides when a filesystem is low on space, how large the reserve is, and what the health checks say. */
-import { joinProblems } from "../../api/checks/report.ts";
+import { formatSummary, joinProblems } from "../../api/checks/report.ts";
 import { CHECK_KINDS } from "../../api/checks/table.ts";
 import type { HealthProblem } from "../../api/checks/model.ts";
 import { LOWER_EVICTION_HINT, canLowerEvictionThreshold } from "../../api/messages/space.ts";
@@ -102,14 +102,16 @@ export function findSpaceProblems(
   const hasSpace =
     ofKubelet.length > 0 &&
     ofKubelet.every(({ state, availableBytes, evictionBytes = 0 }) => state === "ok" && availableBytes > evictionBytes);
-  const pressure = (kubernetes?.nodePressure ?? []).map((condition) =>
-    condition === "DiskPressure" && hasSpace
-      ? {
-          ...describePressure(condition),
-          cause: "the kubelet still reports DiskPressure and refuses new pods",
-          fix: `that ends five minutes after space was freed, or with \`cctl restart NODE ${kubernetes?.service}\``,
-        }
-      : describePressure(condition),
-  );
+  const short = ofKubelet.find(({ state }) => state !== "ok");
+  const describeDiskPressure = (problem: HealthProblem): HealthProblem => {
+    // Evicting pods frees a little, so the cause may be left as a mere warning, which ranks below its effect.
+    if (short !== undefined) return { ...problem, summary: `${formatSummary(describeShortage(short))} (DiskPressure)` };
+    if (!hasSpace) return problem;
+    const fix = `that ends five minutes after space was freed, or with \`cctl restart NODE ${kubernetes?.service}\``;
+    return { ...problem, cause: "the kubelet still reports DiskPressure and refuses new pods", fix };
+  };
+  const pressure = (kubernetes?.nodePressure ?? [])
+    .map(describePressure)
+    .map((problem) => (problem.subject === "DiskPressure" ? describeDiskPressure(problem) : problem));
   return [...filesystems.filter(({ state }) => state !== "ok").map(describeShortage), ...joinProblems(pressure)];
 }

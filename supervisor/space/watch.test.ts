@@ -23,7 +23,7 @@ test("reports the start and the end of a pressure condition", () => {
   const node = createSpaceTestNode();
   for (const conditions of [[], ["PIDPressure"], ["PIDPressure"], [], []]) node.watcher.reportPressure(conditions);
   expect(listEvents(node)).toEqual([
-    "warning: the kubelet reports PIDPressure",
+    "error: the kubelet reports PIDPressure",
     "info: the kubelet no longer reports PIDPressure",
   ]);
 });

@@ -1,5 +1,5 @@
 /** Reports filesystems that fill up and the kubelet's pressure conditions as events, and keeps the datastore's reserve. */
-import { formatCauseAndFix } from "../../api/checks/report.ts";
+import { describeProblemEvent, formatCauseAndFix } from "../../api/checks/report.ts";
 import type { FilesystemSpace } from "../../api/space.ts";
 import type { Document } from "../../config/document.ts";
 import { formatSize } from "../../lib/core/size.ts";
@@ -78,8 +78,8 @@ export function createSpaceWatcher(watch: SpaceWatchDependencies): SpaceWatcher 
   return {
     reportPressure(conditions) {
       const { pressure: before = [] } = memory.value;
-      for (const each of conditions)
-        if (!before.includes(each)) record("warning", formatCauseAndFix(describePressure(each)), "pressure");
+      for (const each of conditions.filter((condition) => !before.includes(condition)))
+        recordWatcherEvents(watch, { kind: "pressure", ...describeProblemEvent(describePressure(each)) });
       for (const each of before)
         if (!conditions.includes(each)) record("info", `the kubelet no longer reports ${each}`, "pressure");
       if (before.length + conditions.length > 0) memory.value = { ...memory.value, pressure: conditions };

@@ -88,6 +88,7 @@ export const KUBERNETES_CHECK_KINDS = {
     apply: "if-new",
     area: "events",
     isSentence: true,
+    isUrgent: true,
   },
   "membership-lost": {
     name: "cluster",
