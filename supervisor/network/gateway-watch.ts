@@ -22,7 +22,6 @@ const MAX_REMEMBERED = 16;
 export function createGatewayWatcher(watch: GatewayWatchDependencies): CheckWatcher {
   const { host, readNetwork } = watch;
   const proven = createWatcherStateStore<readonly string[]>({ host, memoryPath: watch.provenPath }, []);
-  let loading: Promise<void> | undefined;
   /** Holds the gateways whose last probe succeeded, with the time of that probe. */
   const responding = new Map<string, { readonly device: string; readonly atMs: number }>();
 
@@ -65,15 +64,14 @@ export function createGatewayWatcher(watch: GatewayWatchDependencies): CheckWatc
   async function read(): Promise<readonly HealthProblem[] | undefined> {
     const node = watch.node();
     if (node === undefined) return [];
-    await (loading ??= proven.load());
     // A failure counts only with the current links and routes.
     const silent = (await findSilent(node, true))?.length === 0 ? [] : await findSilent(node, false);
-    await proven.save();
     return silent && joinProblems(silent.map(toProblem));
   }
 
   return createCheckWatcher(watch, {
     read,
+    memory: proven,
     event: "network",
     describeRecovery: ({ subject = "" }) =>
       responding.has(subject) ? `the gateway ${subject} responds again` : undefined,

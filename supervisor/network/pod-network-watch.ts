@@ -36,7 +36,6 @@ export function createPodNetworkWatcher(watch: PodNetworkWatchDependencies): Che
   const { host, state } = watch;
   const readClusterDns = createClusterDnsReader(host);
   const proven = createWatcherStateStore<{ readonly cluster?: string }>({ host, memoryPath: watch.provenPath }, {});
-  let loading: Promise<void> | undefined;
   let startupEndsMs: number | undefined;
   let outcome: "working" | "undeployed" | undefined;
 
@@ -46,11 +45,9 @@ export function createPodNetworkWatcher(watch: PodNetworkWatchDependencies): Che
   }
 
   /** Records a success, and returns true if the name has ever resolved since the node was last provisioned. */
-  async function updateProof(dns: ClusterDns, isResolved: boolean): Promise<boolean> {
-    await (loading ??= proven.load());
+  function updateProof(dns: ClusterDns, isResolved: boolean): boolean {
     const cluster = `${dns.name} ${dns.server} ${state.meta.get("in-service-at-ms")}`;
     if (isResolved) proven.value = { cluster };
-    await proven.save();
     return proven.value.cluster === cluster;
   }
 
@@ -73,7 +70,7 @@ export function createPodNetworkWatcher(watch: PodNetworkWatchDependencies): Che
     // Other checks report a Node that is not ready, and a drain may evict the only CoreDNS pod.
     if (!(await isNodeAcceptingPods(host, node.name, state.bootId))) return [];
     const failures = await countFailures(dns, FULL_QUERIES);
-    const hasEverResolved = await updateProof(dns, failures < FULL_QUERIES);
+    const hasEverResolved = updateProof(dns, failures < FULL_QUERIES);
     if (failures <= TOLERATED_FAILURES) {
       [outcome, startupEndsMs] = ["working", 0];
       return checkForwarding(dns);
@@ -86,6 +83,7 @@ export function createPodNetworkWatcher(watch: PodNetworkWatchDependencies): Che
 
   return createCheckWatcher(watch, {
     read,
+    memory: proven,
     event: "network",
     describeRecovery: () => (outcome === "working" ? "the pod network works again" : undefined),
     watched: () => (outcome === "working" ? [{ code: "pod-network-broken" }] : []),

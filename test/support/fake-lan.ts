@@ -83,6 +83,8 @@ export function createNodeOnLan(text = "role: single\n", addresses: RecordedNode
 
   /** Polls every ten seconds, and returns the causes of the faults at the end. */
   async function pollFor(watch: CheckWatcher, seconds: number): Promise<readonly string[]> {
+    // A loop that is stopped at once only loads its memory.
+    await watch.watch(AbortSignal.abort());
     await watch.round();
     for (let elapsed = 0; elapsed < seconds; elapsed += 10) {
       await host.clock.sleep(10_000);
