@@ -1,4 +1,5 @@
 /** Reproduces the troubleshooting page's entries about the outages of a running cluster. */
+import { createDiskWriteWatcher } from "../../supervisor/space/write-watch.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -8,6 +9,7 @@ import { createDatastoreWatcher } from "../../supervisor/watches/datastore-watch
 import { createEtcdWatcher } from "../../supervisor/watches/etcd-watch.ts";
 import { createSimAuthority, issueSimCertificate } from "../qemu/k0s-sim/certificates.ts";
 import { createClusterSite } from "../stories/cluster-site.ts";
+import { makeDocument } from "../support/document-fixture.ts";
 import { createFakeEtcd, fillFakeEtcd, joinFakeEtcd } from "../support/fake-etcd.ts";
 import { createSpaceTestNode } from "../support/space-fixture.ts";
 import { createStatusTestHost, createTestStatusService, markBootstrapped } from "../support/status-fixture.ts";
@@ -26,6 +28,17 @@ async function reportFailedChecks(dependencies: Partial<NodeStatusDependencies>)
 async function issueCertificate(): Promise<string> {
   const subject = { commonName: "192.0.2.1", organization: "etcd-peer", sans: ["192.0.2.1"] };
   return (await issueSimCertificate(await createSimAuthority("ca"), subject)).cert;
+}
+
+export async function reportReadOnlyDisk(): Promise<string> {
+  const host = createStatusTestHost({
+    files: { "/proc/self/mountinfo": "1 1 8:1 / /var rw - ext4 /dev/sda rw\n" },
+    programs: { touch: () => ({ exitCode: 1, stderr: "touch: setting times of '/var': Read-only file system\n" }) },
+  });
+  const document = makeDocument({ role: "single" });
+  const watch = createDiskWriteWatcher({ ...createWatchPorts(), host, document: () => document });
+  await watch.round();
+  return reportFailedChecks({ healthProblems: watch.healthProblems });
 }
 
 export function reportFullDisk(): Promise<string> {

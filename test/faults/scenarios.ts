@@ -250,6 +250,7 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
     status(array({ level: "raid6", state: "inactive", active: 3, expected: 4, awaitsStart: "at-risk" })),
   "A filesystem is not mounted": () =>
     status({ mounts: async () => [{ path: "/var/lib/k0s", source: "", filesystem: "", mounted: false }] }),
+  "A disk does not accept writes": outages.reportReadOnlyDisk,
   "A disk is full": outages.reportFullDisk,
   "An encrypted volume stays locked": () =>
     status({ volumes: async () => [{ name: "vault", unlock: "tpm2", state: "locked" }] }),
