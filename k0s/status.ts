@@ -1,3 +1,6 @@
+/** Returns true if this is the version of the k0s simulator, which runs no pods. */
+export const isSimulatorVersion = (version: string | undefined): boolean => version?.endsWith("-sim") === true;
+
 /** The state of k0s and of its Kubernetes Node, as the node's status reports it. */
 export interface K0sStanding {
   readonly version: string;

@@ -57,6 +57,14 @@ export function evaluateMachineHealth(status: NodeAnswer, expectations: Expectat
   };
 }
 
+/** Adds its fix to each problem that is a failed check. The lines of a run that is still waiting are shorter without it. */
+export function withFixes(problems: readonly string[], status: NodeAnswer | undefined): readonly string[] {
+  const fixes = new Map(
+    (status === undefined ? [] : listFaults(status)).map((fault) => [formatFault(fault), fault.fix]),
+  );
+  return problems.map((problem) => (fixes.has(problem) ? `${problem}; ${fixes.get(problem)}` : problem));
+}
+
 interface ReportingMachine {
   readonly status: NodeAnswer;
   readonly document: Document;

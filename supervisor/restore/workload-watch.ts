@@ -2,6 +2,7 @@
  * After a restore, keeps the node degraded until the backup's Nodes and workloads are running again and a write has
  * succeeded, and reports what is missing.
  */
+import { isSimulatorVersion } from "../../k0s/status.ts";
 import { createRehearsalRequirementsReader, idOfWorkloadKey } from "./rehearsal-workloads.ts";
 import type { HealthProblem } from "../../api/checks/model.ts";
 import { formatDefragCommand } from "../../api/messages/datastore.ts";
@@ -115,8 +116,7 @@ export function createRestoredWorkloadWatcher(
     const lost = isRecovery === true && !isNewMachine ? await listStrandedPods(snapshot.value) : [];
     const stranded = isRehearsal ? listSurplusReplicas(snapshot.value) : lost;
     const criteria = { sinceMs, untilMs, ownNode, stranded: new Set(stranded) };
-    // The simulator runs no pods.
-    const isStrict = isRehearsal && state.baseline.get()?.k0sVersion.endsWith("-sim") !== true;
+    const isStrict = isRehearsal && !isSimulatorVersion(state.baseline.get()?.k0sVersion);
     const required = isStrict ? await readRehearsalRequirements(notRunning) : ok({ ignored: notRunning, absent: [] });
     if (!required.ok) return { missing: [`the Kubernetes API: ${required.error.message}`], hints: [] };
     const { ignored, absent } = required.value;

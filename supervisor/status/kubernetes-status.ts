@@ -2,7 +2,7 @@
 import type { Document } from "../../config/document.ts";
 import { readK0sExitReason } from "../../k0s/service/control.ts";
 import { isAwaitingAutoRestart } from "../../k0s/service/exits.ts";
-import type { K0sStanding } from "../../k0s/status.ts";
+import { type K0sStanding, isSimulatorVersion } from "../../k0s/status.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NetworkOutage } from "../../provision/network/outage.ts";
@@ -52,6 +52,6 @@ export async function readKubernetesStatus(
     ...(readiness?.isStarting === undefined ? {} : { nodeStarting: readiness.isStarting }),
     ...(readiness?.why === undefined ? {} : { nodeMessage: readiness.why }),
     ...(readiness?.pressure === undefined ? {} : { nodePressure: readiness.pressure }),
-    ...(version.endsWith("-sim") ? { standIn: true } : {}),
+    ...(isSimulatorVersion(version) ? { standIn: true } : {}),
   };
 }

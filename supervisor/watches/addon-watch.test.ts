@@ -1,3 +1,4 @@
+import { CHECK_KINDS } from "../../api/checks/table.ts";
 import { describe, expect, spyOn, test } from "bun:test";
 import { ADMIN_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -58,7 +59,7 @@ describe("the state of add-ons", () => {
     const db = { name: "db", state: "released", namespace: "apps", version: "9.9.9" };
     expect(await node.poll()).toEqual([db, { name: "web", state: "failing", problem: "no matches for kind" }] as never);
     await node.poll();
-    expect(node.said()).toEqual(["add-on web: no matches for kind"]);
+    expect(node.said()).toEqual([`add-on web: no matches for kind; ${CHECK_KINDS["addon-failing"].fix}`]);
     node.k0s.charts.fails = () => undefined;
     await node.fake.clock.sleep(20 * MINUTE_MS);
     expect((await node.poll())?.map(({ state }) => state)).toEqual(["released", "released"]);
@@ -172,7 +173,7 @@ describe("the state of add-ons", () => {
     while (again.addons()?.[0]?.problem === undefined) await node.fake.clock.sleep(1);
     stop.abort();
     await watching;
-    expect(node.said()).toEqual(["add-on web: no matches for kind"]);
+    expect(node.said()).toEqual([`add-on web: no matches for kind; ${CHECK_KINDS["addon-failing"].fix}`]);
   });
 
   test("skips its checks while an operation runs", async () => {

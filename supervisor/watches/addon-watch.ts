@@ -2,6 +2,7 @@
  * Watches the cluster's add-ons from a controller. The watch reports their problems and repairs the states that k0s
  * cannot recover from by itself (docs/adr/0409-add-ons.md).
  */
+import { describeProblemEvent } from "../../api/checks/report.ts";
 import { pollChartStates, readConfiguredCharts, readChartRejection } from "../../k0s/charts/query.ts";
 import { clearAbandonedHelmOperation, unblockChartDeletion } from "../../k0s/charts/repair.ts";
 import { type ChartState, isChartDeletionStuck } from "../../k0s/charts/parse.ts";
@@ -104,7 +105,8 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
       problem !== undefined && confirmed.includes(report.name) ? { ...report, problem } : report,
     );
     for (const { name, problem } of reports) {
-      if (problem !== undefined && !memory.value.includes(name)) emitEvent("error", `add-on ${name}: ${problem}`);
+      if (problem === undefined || memory.value.includes(name)) continue;
+      emitEvent("error", describeProblemEvent({ code: "addon-failing", subject: name, cause: problem }).message);
     }
     for (const name of memory.value.filter((each) => !confirmed.includes(each))) {
       const now = found.find((report) => report.name === name)?.state ?? "removed";

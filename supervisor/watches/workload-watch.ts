@@ -2,6 +2,7 @@
  * Checks on a controller that the workloads of k0s and of the document have their pods ready, and that the components
  * which report this are running themselves.
  */
+import { isSimulatorVersion } from "../../k0s/status.ts";
 import type { HealthProblem } from "../../api/checks/model.ts";
 import type { CheckCode } from "../../api/checks/table.ts";
 import type { Document } from "../../config/document.ts";
@@ -108,7 +109,7 @@ export function createWorkloadWatcher(watch: WorkloadWatchDependencies): Workloa
   function findWatchedDocument(): Document | undefined {
     const document = watch.document();
     if (document === undefined || document.role === "worker") return undefined;
-    const isSimulated = state.baseline.get()?.k0sVersion.endsWith("-sim") === true;
+    const isSimulated = isSimulatorVersion(state.baseline.get()?.k0sVersion);
     return isSimulated || readRehearsalRecord(state.meta) !== undefined ? undefined : document;
   }
 

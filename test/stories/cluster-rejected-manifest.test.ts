@@ -33,6 +33,7 @@ test("every command fails while k0s rejects a manifest of the file", async () =>
     const { status, all } = await site.cctl(`${line} -f cluster.yaml`);
     results.push([status, all.includes("the cluster has no kind Widget")]);
   }
+  expect((await site.cctl(`${apply} -f cluster.yaml`)).all).toContain("; correct the object in the document");
   await site.close();
   expect(results).toEqual([1, 1, 1, 5, 5].map((status) => [status, true]));
 }, 120_000);

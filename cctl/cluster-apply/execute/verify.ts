@@ -15,6 +15,7 @@ import {
   listClusterDifferences,
   type HealthEvaluation,
   evaluateMachineHealth,
+  withFixes,
 } from "../../documents/health.ts";
 import { evaluateWorkloads, withoutWorkloadChecks } from "../../documents/workloads.ts";
 import type { ClusterPlan, PlannedMachine } from "../model.ts";
@@ -80,7 +81,9 @@ export async function verifyMachines(
     return ok(plan.machines.flatMap(({ label }) => (statuses.get(label)?.health.verdict === "degraded" ? label : [])));
   const names = failing.map(({ label }) => label).join(", ");
   return fail("unhealthy", `${names} ${failing.length === 1 ? "is" : "are"} not healthy`, {
-    details: failing.flatMap((one) => (results.get(one)?.problems ?? []).map((problem) => `${one.label}: ${problem}`)),
+    details: failing.flatMap((one) =>
+      withFixes(results.get(one)?.problems ?? [], statuses.get(one.label)).map((problem) => `${one.label}: ${problem}`),
+    ),
     hint: `cctl status ${findCurrentClient(session, failing[0]).name}`,
   });
 }
