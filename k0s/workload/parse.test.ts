@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { findPodCause } from "./cause.ts";
-import { parseWorkloadStatus } from "./parse.ts";
+import { parseWorkloadStatus, readHealthLabel } from "./parse.ts";
 
 test("a selector's labels and expressions become one query", () => {
   const matchExpressions = [
@@ -34,4 +34,10 @@ test.each([
   const run = { startedAt: "2027-01-01T00:00:00Z", finishedAt: "2027-01-01T00:01:00Z", exitCode: 1 };
   const container = { state: { terminated: { ...run, reason } }, lastState: { terminated: run } };
   expect<string>(findPodCause({ status: { containerStatuses: [container] } }).kind).toBe(kind);
+});
+
+test("the health label may have any letter case, and another value counts as no label", () => {
+  const values = ["Include", "EXCLUDE", "inclde", ""];
+  const read = values.map((value) => readHealthLabel({ metadata: { labels: { "corium/health": value } } }));
+  expect(read).toEqual(["include", "exclude", undefined, undefined]);
 });

@@ -61,8 +61,11 @@ export interface NodeStatus {
   readonly lacksCni: boolean;
 }
 
-export const readHealthLabel = (object: unknown): string | undefined =>
-  textAt(object, "metadata", "labels", HEALTH_LABEL);
+/** Ignores any other value than `include` and `exclude`, so that a typo on a workload does not override its namespace. */
+export function readHealthLabel(object: unknown): string | undefined {
+  const value = textAt(object, "metadata", "labels", HEALTH_LABEL)?.toLowerCase();
+  return value === "include" || value === "exclude" ? value : undefined;
+}
 
 export function identifyWorkload(kind: WorkloadKind, object: unknown, defaultNamespace = ""): WorkloadIdentity {
   const namespace = textAt(object, "metadata", "namespace") || defaultNamespace;
