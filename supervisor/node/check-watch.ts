@@ -12,6 +12,7 @@ import {
   type WatcherMemory,
   createWatcher,
   createWatcherStateStore,
+  joinMemories,
   recordWatcherEvents,
 } from "./watch-loop.ts";
 
@@ -102,12 +103,14 @@ export function createCheckWatcher(watch: WatcherDependencies, options: CheckWat
 
   const nextPauseMs = (): number =>
     (hasSuspects() ? recheckMs : undefined) ?? (typeof pollMs === "number" ? pollMs : pollMs());
-  const both: WatcherMemory = {
-    load: () => memory.load().then(() => options.memory?.load()),
-    save: () => memory.save().then(() => options.memory?.save()),
-  };
   return {
-    ...createWatcher(watch, { poll, memory: both, pollMs: nextPauseMs, failure, isSlow: true }),
+    ...createWatcher(watch, {
+      poll,
+      memory: joinMemories(memory, options.memory),
+      pollMs: nextPauseMs,
+      failure,
+      isSlow: true,
+    }),
     healthProblems,
     watchedChecks: () => (hasResult ? (watched?.() ?? []) : []),
     observe,

@@ -68,6 +68,11 @@ function parseWithSameShape<T>(empty: T, text: string): T {
 
 export type WatcherMemory = Readonly<Record<"load" | "save", () => Promise<unknown>>>;
 
+export const joinMemories = (first: WatcherMemory, second: WatcherMemory | undefined): WatcherMemory => ({
+  load: () => first.load().then(() => second?.load()),
+  save: () => first.save().then(() => second?.save()),
+});
+
 interface WatchOptions {
   readonly poll: () => Promise<void>;
   /** State that is loaded before the first poll and saved after each one. */

@@ -72,6 +72,21 @@ test("makes k0s retry a manifest once its missing kind exists", async () => {
   expect(node.host.text(`${STACK_DIRECTORY}/a.yaml`)).toBe(POOL);
 });
 
+test("still reports a rejected manifest after a reboot, until its objects exist", async () => {
+  const node = controller(POOL);
+  node.stacks.unknownKinds.add(WIDGET);
+  await runWatch(node, [[5 * MINUTE, () => undefined]]);
+  node.host.drop("/run/corium/manifests.json");
+  node.host.programs.set("journalctl", () => "");
+  for (const seconds of [1, 10 * MINUTE])
+    expect((await runWatch(node, [[seconds, () => undefined]])).watcher.healthProblems()).toHaveLength(1);
+  node.stacks.unknownKinds.clear();
+  node.host.programs.set("journalctl", node.stacks.journalctl);
+  await node.host.files.write(`${STACK_DIRECTORY}/a.yaml`, POOL, { mode: 0o600 });
+  const later = await runWatch(node, [[5 * MINUTE, () => undefined]]);
+  expect([later.watcher.healthProblems(), later.told]).toEqual([[], [expect.stringContaining("has now applied")]]);
+});
+
 test("retries a manifest rejected by a webhook with backoff, and reports it once", async () => {
   const node = controller(MAP);
   node.stacks.refused.set("ConfigMap/shop/c", "failed calling webhook: no endpoints available");

@@ -22,10 +22,11 @@ import {
 } from "../../k0s/manifests/retry.ts";
 import { pathExists } from "../../lib/wait/device.ts";
 import { findClusterObjects } from "../../k0s/objects/query.ts";
-import { findLiveObject, parseUnknownKubernetesKinds } from "../../k0s/objects/batch.ts";
+import { findLiveObject, formatObjectName, parseUnknownKubernetesKinds } from "../../k0s/objects/batch.ts";
 import {
   JOURNAL_DELAY_MS,
   createWatcherStateStore,
+  joinMemories,
   recordWatcherEvents,
   type Watcher,
   createWatcher,
@@ -69,6 +70,11 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
   /** When the journal was last searched. It is not saved, because it changes at every poll. */
   let searched = { wallMs: 0, monotonicMs: 0 };
   const memory = createWatcherStateStore<Memory>(watch, { afterMs: 0, standings: {} });
+  /** The last message for each stack that is rejected. It outlasts a reboot, after which k0s takes minutes to give up again. */
+  const lasting = createWatcherStateStore<Readonly<Record<string, string>>>(
+    { host, memoryPath: `${stateDir}/rejected-manifests.json` },
+    {},
+  );
   const leaving = new Map<string, number>();
   const repairCoreDns = createCoreDnsRepair(watch);
 
@@ -94,14 +100,25 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
     if (refusals === undefined) return;
     const standings: Record<string, RejectedStackState> = {};
     for (const name of names) {
-      const [known, refusal] = [memory.value.standings[name], refusals.get(name)];
+      const [known, refusal] = [memory.value.standings[name] ?? recallRejection(name, nowMs), refusals.get(name)];
       const refused = refusal === undefined ? known : withStackRejection(known, refusal);
       const next = refused === undefined ? undefined : await checkRefusedStack(name, refused, nowMs);
       if (next !== undefined) standings[name] = next;
     }
     const afterMs = Math.max(memory.value.afterMs, ...[...refusals.values()].map(({ atMs }) => atMs));
     memory.value = { ...memory.value, afterMs, standings };
+    lasting.value = Object.fromEntries(
+      Object.entries(standings).flatMap(([name, { message = lasting.value[name] }]) =>
+        message === undefined ? [] : [[name, message]],
+      ),
+    );
     searched = { wallMs: nowMs, monotonicMs };
+  }
+
+  /** Returns the state of a stack that was rejected before this boot, as if k0s were about to try it again. */
+  function recallRejection(stack: string, nowMs: number): RejectedStackState | undefined {
+    if (lasting.value[stack] === undefined) return undefined;
+    return { refusal: { stack, reasons: [], atMs: nowMs + LEASE_MS, isLast: false }, tries: 0 };
   }
 
   /** While nothing is rejected, systemctl is started only if the known process has ended. */
@@ -126,9 +143,12 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
     if (next === "ask") {
       const found = await findClusterObjects(host, wanted);
       if (!found.ok) return refused;
-      const isApplied = wanted.every((object) => findLiveObject(object, found.value) !== undefined);
-      // If objects are still missing, another controller may be the leader now and will report them.
-      if (isApplied && refused.message !== undefined) {
+      const missing = wanted.filter((object) => findLiveObject(object, found.value) === undefined);
+      const reported = lasting.value[name];
+      // Silence proves nothing, because k0s may not have tried yet, or another controller may be the leader now. Only
+      // the rejected objects count, since others may be gone for a reason, such as a Job that has expired.
+      if (missing.some((object) => reported?.includes(formatObjectName(object)))) return refused;
+      if (missing.length === 0 && reported !== undefined) {
         const message = `k0s has now applied manifest stack ${name}, which it had partly rejected`;
         recordWatcherEvents(watch, { kind: "manifests", severity: "info", message });
       }
@@ -150,9 +170,14 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
 
   return {
     healthProblems: () =>
-      Object.entries(memory.value.standings).flatMap(([name, { message }]) =>
-        message === undefined || !stacks().includes(name) ? [] : toProblem(name, message),
+      Object.entries(lasting.value).flatMap(([name, message]) =>
+        stacks().includes(name) ? toProblem(name, message) : [],
       ),
-    ...createWatcher(watch, { poll, memory, pollMs: POLL_MS, failure: "failed to check the manifests" }),
+    ...createWatcher(watch, {
+      poll,
+      memory: joinMemories(memory, lasting),
+      pollMs: POLL_MS,
+      failure: "failed to check the manifests",
+    }),
   };
 }
