@@ -33,6 +33,7 @@ export function renderChecksPage(notice: string): string {
 
 A node is \`healthy\` while all of its checks pass. This page lists every way in which one can fail, by its \`code\`. Causes come before their
 effects, as they do in \`cctl status\`, on the console and in the web UI. A node often gives a more specific fix than the one shown here.
+A check that passes has the code of the fault that it looks for.
 [Health](../concepts/health.md) explains what the checks prove, and what they cannot see. ${notice}
 
 ${kinds.map(renderKind).join("\n\n")}

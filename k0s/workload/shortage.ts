@@ -161,7 +161,7 @@ export function evaluateWorkload(
     const sinceMs = before?.ready?.restarts === restarts ? before.ready.sinceMs : nowMs;
     if (nowMs - sinceMs >= SETTLE_MS) return undefined;
     return {
-      message: `${count} (just started)`,
+      message: `${count}, but not yet for ${SETTLE_MS / 1000} s`,
       verdict: "recovering",
       memory: { ...memory, ready: { sinceMs, restarts } },
     };

@@ -144,7 +144,7 @@ describe("a pod without a readiness probe", () => {
     await cluster.run(10);
     status["containerStatuses"] = [{ ready: true, restartCount: 1 }];
     await cluster.run(10);
-    expect(cluster.watcher.report()?.notReady).toMatchObject([{ message: "1 of 1 pods ready (just started)" }]);
+    expect(cluster.watcher.report()?.notReady).toMatchObject([{ message: "1 of 1 pods ready, but not yet for 15 s" }]);
     await cluster.run(10);
     expect(cluster.watcher.report()).toEqual({ notReady: [] });
   });
