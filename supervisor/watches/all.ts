@@ -136,11 +136,18 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       provenPath: `${paths.stateDir}/cluster-dns.json`,
     }),
   };
+  const manifests = createManifestStackReconciler({
+    ...ports("manifests.json"),
+    stateDir: paths.stateDir,
+    stacks,
+    isController,
+  });
   const workloads = createWorkloadWatcher({
     ...ports("workloads.json"),
     document: inServiceDocument,
     stacks,
     addons: addons.addons,
+    areManifestsUnchecked: manifests.isOutdated,
   });
   const ownMachineWatches = {
     ...network,
@@ -227,12 +234,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     balancerReach,
     workerProfile: createWorkerProfileWatcher({ ...ports("worker-profile.json"), node }),
     restore: createRestoredWorkloadWatcher({ host, state, emit, node, stacks, isBalancerDown: balancerReach.isDown }),
-    manifests: createManifestStackReconciler({
-      ...ports("manifests.json"),
-      stateDir: paths.stateDir,
-      stacks,
-      isController,
-    }),
+    manifests,
   };
 
   const healthSources: readonly HealthSource[] = Object.values(ownMachineWatches).filter(
@@ -256,7 +258,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
         ownMachineWatches.ethernet,
         etcd,
         datastore,
-        ownMachineWatches.manifests,
+        manifests,
         ownMachineWatches.membership,
         ownMachineWatches.restore,
         ownMachineWatches.kubeconfigs,

@@ -87,6 +87,16 @@ test("still reports a rejected manifest after a reboot, until its objects exist"
   expect([later.watcher.healthProblems(), later.told]).toEqual([[], [expect.stringContaining("has now applied")]]);
 });
 
+test("is outdated from the end of an operation until a whole poll has followed", async () => {
+  const { watcher } = await runWatch(controller(MAP), [[1, () => undefined]]);
+  const earlier = watcher.round();
+  watcher.wake();
+  await earlier;
+  expect(watcher.isOutdated()).toBe(true);
+  await watcher.round();
+  expect(watcher.isOutdated()).toBe(false);
+});
+
 test("retries a manifest rejected by a webhook with backoff, and reports it once", async () => {
   const node = controller(MAP);
   node.stacks.refused.set("ConfigMap/shop/c", "failed calling webhook: no endpoints available");

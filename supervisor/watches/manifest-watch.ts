@@ -63,6 +63,8 @@ const toProblem = (stack: string, cause: string): HealthProblem => ({
 
 export interface ManifestWatcher extends Watcher {
   readonly healthProblems: () => readonly HealthProblem[];
+  /** Returns true from a call of `wake` until a poll that began after it has ended. */
+  readonly isOutdated: () => boolean;
 }
 
 export function createManifestStackReconciler(watch: ManifestWatchDependencies): ManifestWatcher {
@@ -168,16 +170,27 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
     return { ...refused, message, tries: refused.tries + 1, triedMs: host.clock.nowMs() };
   }
 
+  let [wakes, polledWakes] = [0, 0];
+  const loop = createWatcher(watch, {
+    async poll() {
+      const wakesAtStart = wakes;
+      await poll();
+      polledWakes = wakesAtStart;
+    },
+    memory: joinMemories(memory, lasting),
+    pollMs: POLL_MS,
+    failure: "failed to check the manifests",
+  });
   return {
+    ...loop,
+    wake() {
+      wakes += 1;
+      loop.wake();
+    },
+    isOutdated: () => polledWakes < wakes,
     healthProblems: () =>
       Object.entries(lasting.value).flatMap(([name, message]) =>
         stacks().includes(name) ? toProblem(name, message) : [],
       ),
-    ...createWatcher(watch, {
-      poll,
-      memory: joinMemories(memory, lasting),
-      pollMs: POLL_MS,
-      failure: "failed to check the manifests",
-    }),
   };
 }

@@ -402,3 +402,11 @@ test("the report is unknown from the end of an operation, or a change of an add-
     expect(isKnown()).toBe(false);
   }
 });
+
+test("the report is unknown while the manifests have not been checked, so that no run succeeds meanwhile", async () => {
+  const cluster = await createWatchedCluster();
+  await cluster.run(0);
+  expect(cluster.watcher.report()?.unknown).toBeUndefined();
+  cluster.areManifestsUnchecked = true;
+  expect(cluster.watcher.report()?.unknown).toBe("not checked since the last change");
+});

@@ -25,6 +25,8 @@ export interface WorkloadWatchDependencies extends WatcherDependencies<"meta" | 
   /** Returns the names of the document's manifest stacks. */
   readonly stacks: () => readonly string[];
   readonly addons: () => readonly AddonReport[] | undefined;
+  /** Returns true while a manifest that the last operation wrote may have been rejected unnoticed. */
+  readonly areManifestsUnchecked: () => boolean;
 }
 
 export interface WorkloadWatcher extends Watcher, Required<HealthSource> {
@@ -194,8 +196,8 @@ export function createWorkloadWatcher(watch: WorkloadWatchDependencies): Workloa
     report() {
       if (findWatchedDocument() === undefined) return undefined;
       const { revision, ...report } = latest ?? { notReady: [], revision: undefined };
-      if (revision === readRevision()) return report;
-      checks.wake();
+      if (revision !== readRevision()) checks.wake();
+      else if (!watch.areManifestsUnchecked()) return report;
       return { ...report, unknown: "not checked since the last change" };
     },
   };

@@ -53,6 +53,7 @@ export async function createWatchedCluster({
   const cluster = {
     objects: loadCapturedCase("node"),
     addons: [] as AddonReport[],
+    areManifestsUnchecked: false,
     /** The ports that refuse connections. */
     closedPorts: [] as string[],
     /** The last part of the path of each request. */
@@ -75,6 +76,7 @@ export async function createWatchedCluster({
     document: () => document,
     stacks: () => ["app"],
     addons: () => cluster.addons,
+    areManifestsUnchecked: () => cluster.areManifestsUnchecked,
   });
   await host.clock.sleep(uptimeSeconds * 1000);
 
