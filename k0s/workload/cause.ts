@@ -6,7 +6,7 @@ import { conditionOf, countAt, listAt, textAt, timeAt } from "./fields.ts";
  * The kinds of causes, with the most useful first. `creating` means that only the pod's events say more, and `starting`
  * that nothing has failed yet.
  */
-export const CAUSE_KINDS = [
+const CAUSE_KINDS = [
   "crash",
   "error",
   "node-down",

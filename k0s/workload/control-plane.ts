@@ -53,7 +53,7 @@ export function createControlPlaneProbe(
     const stopped: StoppedComponent[] = [];
     for (const { name, field, port } of COMPONENTS) {
       const args = JSON.stringify(getValueAtPath(document.k0s.patch, ["spec", field]) ?? {});
-      // These arguments move or remove what is checked here.
+      // With these arguments, the component may have no Lease, or serve its health endpoint at another address.
       if (/leader-elect(?:"|=|-resource)|secure-port|bind-address/.test(args)) continue;
       const renewTimeMs = leases.value.find(([lease]) => lease === name)?.[1];
       const cause = hasLeases ? checkLease(name, renewTimeMs) : await probeHealthEndpoint(host, port);

@@ -33,7 +33,7 @@ export function createStackWorkloadReader(host: Host): (stack: string) => Promis
   };
 }
 
-export function parseReleaseWorkloads(secret: unknown): readonly WorkloadIdentity[] {
+function parseReleaseWorkloads(secret: unknown): readonly WorkloadIdentity[] {
   const release = decodeHelmRelease(secret);
   // Only the workloads are parsed, because a chart's other objects may take megabytes.
   const texts = (textAt(release, "manifest") ?? "")

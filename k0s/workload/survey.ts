@@ -44,7 +44,7 @@ interface WatchedWorkload extends ListedWorkload {
 }
 
 /** Pods are listed for at most this many workloads in one poll. The others are reported without a cause. */
-export const MAX_EXPLAINED_WORKLOADS = 30;
+const MAX_EXPLAINED_WORKLOADS = 30;
 /** Events are read for at most this many pods of a workload. */
 const MAX_EXPLAINED_PODS = 3;
 

@@ -64,7 +64,7 @@ export function createGatewayWatcher(watch: GatewayWatchDependencies): CheckWatc
   async function read(): Promise<readonly HealthProblem[] | undefined> {
     const node = watch.node();
     if (node === undefined) return [];
-    // A failure counts only with the current links and routes.
+    // The cached links and routes may be outdated, so a silent gateway is probed again with fresh ones.
     const silent = (await findSilent(node, true))?.length === 0 ? [] : await findSilent(node, false);
     return silent && joinProblems(silent.map(toProblem));
   }
