@@ -69,6 +69,16 @@ test("a locked node gets the recovery key prompt on its terminals, and neither t
   expect(terminals("corium-locked", false)).toEqual([]);
 });
 
+test("containerd flushes every layer that it unpacks, by a drop-in without a version that any k0s accepts", () => {
+  const dropIn = readFileSync(join(import.meta.dir, "rootfs/etc/k0s/containerd.d/corium-sync.toml"), "utf8");
+  expect(Bun.TOML.parse(dropIn)).toEqual({
+    plugins: {
+      "io.containerd.service.v1.diff-service": { sync_fs: true },
+      "io.containerd.cri.v1.images": { image_pull_with_sync_fs: true },
+    },
+  });
+});
+
 test("the device timeout is long enough for an array that a slow machine starts late", () => {
   const manager = readFileSync(join(lib, "system.conf.d/50-corium.conf"), "utf8");
   const arrays = readFileSync(

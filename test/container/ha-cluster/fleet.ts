@@ -159,4 +159,5 @@ export const buildExpectedEtcdMembers = (names: readonly FleetNodeName[]): Reado
  * This script prints only `corium` on a machine where k0s was never set up. It ignores the image bundle, which the
  * harness may have put there.
  */
-export const LIST_K0S_SETUP_SCRIPT = "ls -A /etc/k0s; ls -A -I images /var/lib/k0s; hostname";
+export const LIST_K0S_SETUP_SCRIPT =
+  "find /etc/k0s -mindepth 1 ! -name containerd.d ! -name corium-sync.toml; ls -A -I images /var/lib/k0s; hostname";

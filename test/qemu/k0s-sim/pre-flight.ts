@@ -17,7 +17,7 @@ function findRejections(isWorker: boolean): readonly Rejection[] {
   const dropIns = resolveUnderSimRoot("/etc/k0s/containerd.d");
   for (const name of existsSync(dropIns) ? readdirSync(dropIns).filter((each) => each.endsWith(".toml")) : []) {
     const version = /^version\s*=\s*(\d+)/m.exec(readFileSync(`${dropIns}/${name}`, "utf8"))?.[1];
-    check(`containerd config file ${name}`, version === "3", "expected version 3");
+    check(`containerd config file ${name}`, version === undefined || version === "3", "expected version 3");
   }
   if (isWorker) {
     check("/proc file system", existsSync("/proc/self"), "not mounted");
