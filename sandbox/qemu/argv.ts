@@ -125,7 +125,7 @@ function diskArguments(disk: VmDiskOptions, index: number, path: string): string
 function networkArguments(options: VmOptions, resources: QemuHostPathsAndAccel): string[] {
   const user = ["user", "id=net0"];
   for (const [guest, host] of resources.ports) user.push(`hostfwd=tcp:127.0.0.1:${host}-:${guest}`);
-  if (options.isIsolated === true) user.push("restrict=on");
+  if (options.isRestricted === true) user.push("restrict=on");
   if (options.pxe !== undefined) {
     if (options.pxe.directory !== undefined) user.push(`tftp=${quote(options.pxe.directory)}`);
     user.push(`bootfile=${quote(options.pxe.file)}`);

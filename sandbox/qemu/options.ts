@@ -116,8 +116,13 @@ export interface VmOptions extends VmTraits {
    * port.
    */
   readonly hostPorts?: Readonly<Record<number, number>>;
-  /** Blocks all guest traffic except to the host (10.0.2.2) and on forwarded ports. Defaults to false. */
-  readonly isIsolated?: boolean;
+  /**
+   * Lets the guest reach whatever the host can reach, with the host's DNS server; `hasNtpPool` then has no effect. By
+   * default, it reaches only the host's loopback and its own networks, and no name resolves.
+   */
+  readonly hasInternet?: boolean;
+  /** Leaves only the forwarded ports: the lease names no gateway or DNS server, and the host is unreachable. */
+  readonly isRestricted?: boolean;
   /** Adds a second network interface on a private LAN, shared by all VMs that use the same port. */
   readonly lan?: { readonly port: number; readonly mac: string };
   /**

@@ -23,7 +23,7 @@ export interface QemuLaunchOptions {
   /** Called right after QEMU is spawned, before any waiting. */
   readonly onStarted?: (pid: number) => void;
   /** Called before the guest runs its first instruction. */
-  readonly onPaused?: (qmp: QmpClient, console: SerialSession) => void;
+  readonly onPaused?: (qmp: QmpClient, console: SerialSession, pid: number) => void;
   /** Called once if QEMU crashes or corrupts the guest by its own fault. QEMU is killed at that point. */
   readonly onBroken?: () => void;
 }
@@ -104,7 +104,7 @@ export async function launchQemu(options: QemuLaunchOptions): Promise<QemuProces
         ? attachSerial(await connectUnix(join(directory, "tty1")), `${name} (ttyS1)`)
         : undefined;
     // QEMU was started with -S.
-    options.onPaused?.(qmp, console);
+    options.onPaused?.(qmp, console, child.pid);
     await qmp.execute("cont");
     return {
       pid: child.pid,

@@ -8,8 +8,8 @@ import { chooseAcceleratorFor } from "./accel.ts";
 import { buildDiskDeviceProperties, qemuDiskDeviceId, buildQemuArgv } from "./argv.ts";
 import { QEMU_BOARDS } from "./boards.ts";
 import { type DiskFault, injectDiskFault } from "./disk-faults.ts";
+import { startVmIsolation } from "./isolation.ts";
 import { delayCarrier } from "./late-carrier.ts";
-import { startNtpPool } from "./ntp-pool.ts";
 import type { VmDiskOptions, VmOptions } from "./options.ts";
 import { launchQemu } from "./qemu.ts";
 import type { QmpClient } from "./qmp.ts";
@@ -96,23 +96,27 @@ export async function startVm(given: VmOptions): Promise<Vm> {
     ...firmware,
     ...(tpm === undefined ? {} : { tpmSocket: tpm.socket }),
   });
-  const ntpPool = options.hasNtpPool === true ? await startNtpPool(directory) : undefined;
+  const isolation =
+    options.hasInternet === true ? undefined : await startVmIsolation(directory, options.hasNtpPool === true);
   const qemu = await launchQemu({
     name: options.name,
-    argv: [...(options.tap?.enter ?? []), ...(ntpPool?.enter ?? []), ...argv],
+    argv: [...(options.tap?.enter ?? []), ...(isolation?.enter ?? []), ...argv],
     directory,
     log: `${logBase}.qemu.log`,
     accel,
     hasShell: options.shell !== false,
     tpm,
-    onPaused: (qmp, console) => delayCarrier(options, qmp, console),
+    onPaused: (qmp, console, pid) => {
+      isolation?.check(pid);
+      delayCarrier(options, qmp, console);
+    },
     onBroken: () => void process.stderr.write(`${options.name}: ${EMULATOR_FAULT_MESSAGE}\n`),
   }).catch((error: unknown) => {
-    ntpPool?.close();
+    isolation?.close();
     rmSync(directory, { recursive: true, force: true });
     throw error;
   });
-  void qemu.exited.then(() => ntpPool?.close());
+  void qemu.exited.then(() => isolation?.close());
   const { qmp, console } = qemu;
   const shell = qemu.shell === undefined ? undefined : attachGuestShell(qemu.shell, options.name);
 

@@ -32,7 +32,7 @@ const disk = await createQcow2Image(path("n1.qcow2"), { backing: path("corium.qc
 const machine = {
   name: "clock",
   memoryMiB: 1536,
-  isIsolated: true,
+  isRestricted: true,
   forwards: [7443],
   hostPorts: { 7443: await findFreePort() },
   disks: [{ serial: "system", path: disk, format: "qcow2", bootIndex: 0 }],

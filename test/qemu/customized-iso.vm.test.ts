@@ -86,7 +86,7 @@ test(
   "a machine whose clock is decades ahead installs a document without an api block, and keeps its claim and proof",
   async () => {
     const disks = [{ serial: "system", path: createRawImage(at("installed.raw"), 6144) }];
-    const machine = { memoryMiB: 1536, forwards: [API_PORT], disks, isIsolated: true, isRebootExit: true };
+    const machine = { memoryMiB: 1536, forwards: [API_PORT], disks, isRestricted: true, isRebootExit: true };
     const media = [{ path: at("ours.iso"), bootIndex: 0 }];
     let fingerprint: string | undefined;
     await withVm({ ...machine, name: "customized-install", media }, async (vm) => {

@@ -127,7 +127,7 @@ describe("a disk image whose seed has a static address", () => {
       ...BRIDGE_MACHINE,
       extraArgs: HARDWARE_QEMU_ARGS,
       forwards: [],
-      isIsolated: true,
+      isRestricted: true,
       isRebootExit: true,
       ...changes,
     });

@@ -1,10 +1,12 @@
-// budget: 400 s
+// budget: 500 s
+// needs: network namespaces
 import { afterAll, expect, spyOn, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { createQcow2Image, createRawImage, hashDiskImage } from "./disk.ts";
 import { startTestHttpServer } from "./http.ts";
+import { runProgramOrThrow } from "../../../sandbox/container/process.ts";
 import { QEMU_HOST_ADDRESS } from "../../../sandbox/qemu/options.ts";
 import { getMiniGuest } from "./mini-guest.ts";
 import { EMULATOR_FAULT_MESSAGE } from "../../../sandbox/qemu/serial.ts";
@@ -149,6 +151,16 @@ test("two VMs reach each other on a private LAN until the link goes down", async
     }),
   );
 }, 180_000);
+
+test("a guest reaches only the host's loopback, unless it has internet access", async () => {
+  const program = ["unshare", "--net", "--mount", process.execPath, join(import.meta.dir, "probe-outside.main.ts")];
+  const probe = async (...argv: string[]): Promise<unknown> =>
+    JSON.parse(await runProgramOrThrow([...program, ...argv], 180_000));
+  expect(await probe()).toEqual({ reached: ["loopback"], lookup: expect.stringContaining("NXDOMAIN") });
+  expect(await probe("internet")).toMatchObject({
+    reached: ["ipv6", "loopback", "resolver", "second-network", "tcp", "udp"],
+  });
+}, 360_000);
 
 test("replaying a whole write log reproduces the disk byte for byte", async () => {
   const disk = createRawImage(join(directory, "logged.raw"), 16);

@@ -1,12 +1,9 @@
 /**
- * Simulates the internet's NTP pool, which a node uses by default. QEMU's DHCP server cannot announce an NTP server, so
- * QEMU instead gets a resolv.conf of its own, whose DNS server resolves the pool's names to the host.
+ * The DNS server of a VM without internet access. It can resolve the names of the internet's NTP pool, which a node uses
+ * by default, to the host, because QEMU's DHCP server cannot announce an NTP server.
  */
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { startNtpServer } from "./ntp-server.ts";
 import { QEMU_HOST_ADDRESS } from "./options.ts";
 
 const HEADER_BYTES = 12;
@@ -14,11 +11,11 @@ const TYPE_A = 1;
 const NXDOMAIN = 3;
 const POOL_SUFFIX = "\x04pool\x03ntp\x03org";
 
-/** Responds to a DNS query (RFC 1035, section 4.1). Only the pool's names exist. */
-function buildDnsResponse(query: Buffer): Buffer | undefined {
+/** Responds to a DNS query (RFC 1035, section 4.1). No name exists outside the pool. */
+function buildDnsResponse(query: Buffer, hasNtpPool: boolean): Buffer | undefined {
   const nameEnd = query.indexOf(0, HEADER_BYTES);
   if (nameEnd < 0 || query.length < nameEnd + 5) return undefined;
-  const isPool = query.toString("latin1", HEADER_BYTES, nameEnd).endsWith(POOL_SUFFIX);
+  const isPool = hasNtpPool && query.toString("latin1", HEADER_BYTES, nameEnd).endsWith(POOL_SUFFIX);
   const hasAnswer = isPool && query.readUInt16BE(nameEnd + 1) === TYPE_A;
   const header = [
     ...query.subarray(0, 2),
@@ -38,32 +35,22 @@ function buildDnsResponse(query: Buffer): Buffer | undefined {
   return Buffer.from([...header, ...query.subarray(HEADER_BYTES, nameEnd + 5), ...(hasAnswer ? record : [])]);
 }
 
-export interface NtpPool {
-  /** An argv prefix for QEMU. */
-  readonly enter: readonly string[];
+export interface VmDnsServer {
+  readonly address: string;
   close(): void;
 }
 
-/** Starts the servers for one VM. This needs root. */
-export async function startNtpPool(directory: string): Promise<NtpPool> {
+export async function startVmDnsServer(hasNtpPool: boolean): Promise<VmDnsServer> {
   // resolv.conf cannot name a port, so each VM's server has a loopback address of its own.
   const hostname = `127.53.${crypto.getRandomValues(new Uint8Array(2)).join(".")}`;
-  const dns = createSocket("udp4");
+  // The host's own DNS server may listen on the wildcard address.
+  const dns = createSocket({ type: "udp4", reuseAddr: true });
   dns.on("message", (query, { port, address }) => {
-    const response = buildDnsResponse(query);
+    const response = buildDnsResponse(query, hasNtpPool);
     if (response !== undefined) dns.send(response, port, address);
   });
   await once(dns.bind(53, hostname), "listening");
   // A response to a VM that has just stopped fails, which does not matter.
   dns.on("error", () => undefined);
-  const ntp = await startNtpServer();
-  const resolvConf = join(directory, "resolv.conf");
-  writeFileSync(resolvConf, `nameserver ${hostname}\n`);
-  return {
-    enter: ["unshare", "--mount", "sh", "-ec", 'mount --bind "$0" /etc/resolv.conf; exec "$@"', resolvConf],
-    close: () => {
-      dns.close();
-      ntp?.close();
-    },
-  };
+  return { address: hostname, close: () => void dns.close() };
 }
