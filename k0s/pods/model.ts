@@ -10,6 +10,8 @@ export const DEFAULT_GRACE_SECONDS = 30;
 export const GRACE_LIMIT_SECONDS = { workload: 300, system: 60 } as const;
 /** The workloads without volumes get this long even if those with volumes have used up the shared limit. */
 export const MIN_WORKLOAD_LIMIT_SECONDS = 30;
+/** As with the kubelet, a container gets this long after its stop signal even if its hook used up the grace period. */
+export const MIN_STOP_SECONDS = 2;
 /** The time for flushing and unmounting all volumes. */
 export const UNMOUNT_LIMIT_SECONDS = 60;
 

@@ -8,12 +8,10 @@ import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import type { ContainerRuntime } from "./cri.ts";
-import { GRACE_LIMIT_SECONDS, type PodContainer } from "./model.ts";
+import { GRACE_LIMIT_SECONDS, MIN_STOP_SECONDS, type PodContainer } from "./model.ts";
 
 /** containerd was started a moment ago, and responds once it has reconnected to every container. */
 const RUNTIME_START_TIMEOUT_MS = 60_000;
-/** As with the kubelet, a container gets this long after its stop signal even if its hook used up the grace period. */
-const MIN_STOP_SECONDS = 2;
 const MAX_HOOK_RESPONSE_BYTES = 1024 * 1024;
 
 export interface StopContainersPorts {

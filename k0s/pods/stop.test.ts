@@ -15,6 +15,7 @@ import { releaseVolumes, stopContainers } from "./stop.ts";
 interface FakeContainer {
   readonly id: string;
   readonly namespace?: string;
+  readonly name?: string;
   readonly grace?: number;
   readonly preStop?: object;
   readonly mount?: readonly [hostPath: string, propagation: number];
@@ -25,7 +26,7 @@ const entry = (field: number, key: string, value: string): ProtobufField => [
   encodeMessage([1, `io.kubernetes.${key}`], [2, value]),
 ];
 
-const encodeContainer = ({ id, namespace = "shop", grace, preStop }: FakeContainer): Uint8Array =>
+const encodeContainer = ({ id, namespace = "shop", name = "main", grace, preStop }: FakeContainer): Uint8Array =>
   encodeMessage(
     [1, id],
     [2, `sandbox-${id}`],
@@ -33,7 +34,7 @@ const encodeContainer = ({ id, namespace = "shop", grace, preStop }: FakeContain
     entry(8, "pod.namespace", namespace),
     entry(8, "pod.name", id),
     entry(8, "pod.uid", `uid-${id}`),
-    entry(8, "container.name", "main"),
+    entry(8, "container.name", name),
     entry(9, "container.ports", '[{"name":"admin","containerPort":9000}]'),
     ...(grace === undefined ? [] : [entry(9, "pod.terminationGracePeriod", String(grace))]),
     ...(preStop === undefined ? [] : [entry(9, "container.preStopHandler", JSON.stringify(preStop))]),
@@ -123,6 +124,15 @@ async function stopAll(...containers: readonly FakeContainer[]): Promise<{ calls
 
 test("encodes the wire format of Protocol Buffers", () =>
   expect([...encodeMessage([1, 300], [2, "hi"])]).toEqual([0x08, 0xac, 0x02, 0x12, 2, 0x68, 0x69]));
+
+test("does not wait for k0s's konnectivity agent, which ignores its first SIGTERM", async () => {
+  const agent = { name: "konnectivity-agent", grace: 30 };
+  const { calls } = await stopAll(
+    { ...agent, id: "konnectivity-agent-x7k2p", namespace: "kube-system" },
+    { ...agent, id: "konnectivity-agent-of-a-tenant" },
+  );
+  expect(calls).toEqual(["stop konnectivity-agent-of-a-tenant within 30", "stop konnectivity-agent-x7k2p within 2"]);
+});
 
 test("gives each container its pod's grace period up to a limit, and stops system pods last", async () => {
   const { calls, lines } = await stopAll(

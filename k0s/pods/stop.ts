@@ -5,7 +5,7 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { GRACE_LIMIT_SECONDS, MIN_WORKLOAD_LIMIT_SECONDS, type PodContainer } from "./model.ts";
+import { GRACE_LIMIT_SECONDS, MIN_STOP_SECONDS, MIN_WORKLOAD_LIMIT_SECONDS, type PodContainer } from "./model.ts";
 import { listVolumeMounts, readMountTable } from "./mounts.ts";
 import { type StopContainersPorts, listContainersWhenReady, stopContainerGroup } from "./stop-container.ts";
 import { flushAndUnmountVolumes } from "./unmount.ts";
@@ -15,6 +15,12 @@ import { flushAndUnmountVolumes } from "./unmount.ts";
  * recognized by the conventional name of their namespace.
  */
 const isSystemContainer = ({ namespace }: PodContainer): boolean => namespace.endsWith("-system");
+
+/** The konnectivity agent exits only at a second SIGTERM, so it would always use up its grace period. It stores nothing. */
+const shortenKonnectivityGrace = (container: PodContainer): PodContainer =>
+  /^kube-system\/konnectivity-agent-[^/]+\/konnectivity-agent$/.test(container.name)
+    ? { ...container, graceSeconds: MIN_STOP_SECONDS }
+    : container;
 
 /** Stops the pods that use volumes, then flushes and unmounts the volumes. All other pods keep running. */
 export async function releaseVolumes(ports: StopContainersPorts): Promise<Result<void, AppError>> {
@@ -47,7 +53,7 @@ export async function stopContainers(ports: StopContainersPorts): Promise<Result
   if (!listed.ok) return listed;
   for (const round of ["workload", "system"] as const) {
     const containers = listed.value.filter((container) => isSystemContainer(container) === (round === "system"));
-    await stopContainerGroup(ports, `${round} containers`, containers, limits[round]);
+    await stopContainerGroup(ports, `${round} containers`, containers.map(shortenKonnectivityGrace), limits[round]);
   }
   return released;
 }
