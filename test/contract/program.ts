@@ -1,12 +1,14 @@
 /**
- * Provides the k0s under test. `K0S=/path bun test test/contract` uses a real k0s; otherwise the simulator is built.
+ * Provides the k0s under test. `K0S=/path ./dev test test/contract/` uses a real k0s; otherwise the simulator is built.
  * The tests are the same for both. The simulator runs below a directory that acts as `/`. When run as root, a real k0s
- * gets a mount namespace with per-test directories wherever it writes, and a no-op systemctl.
+ * gets a mount namespace with per-test directories wherever it writes, a no-op systemctl, and the network of network.ts.
  */
 import { closeSync, cpSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { readFileOrEmpty } from "../../sandbox/container/process.ts";
 import { buildK0sSimulator } from "../qemu/k0s-sim/build.ts";
+import { checkContractNetwork } from "./network.ts";
 
 export interface K0sCommandResult {
   readonly exitCode: number;
@@ -46,10 +48,13 @@ export const usesRealK0s = process.env["K0S"] !== undefined;
 
 /** The directories that are private to each test. All others are shared with the machine. */
 const PRIVATE_DIRECTORIES = ["/etc", "/opt", "/run", "/usr/libexec", "/var/lib"];
-const isIsolated = usesRealK0s && process.getuid?.() === 0 && Bun.which("unshare") !== null;
+const isIsolated = usesRealK0s && process.getuid?.() === 0;
 
 function prepareIsolatedRoot(directory: string): void {
   cpSync("/etc", join(directory, "etc"), { recursive: true, verbatimSymlinks: true });
+  // With systemd-resolved, this file is a link into /run, which is empty here.
+  rmSync(join(directory, "etc/resolv.conf"), { force: true });
+  writeFileSync(join(directory, "etc/resolv.conf"), readFileOrEmpty("/etc/resolv.conf"));
   for (const privateDir of [...PRIVATE_DIRECTORIES, "/run/systemd/system", "/bin"])
     mkdirSync(join(directory, privateDir), { recursive: true });
   writeFileSync(join(directory, "bin/systemctl"), "#!/bin/sh\nexit 0\n", { mode: 0o755 });
@@ -67,6 +72,9 @@ const inMountNamespace = (directory: string, argv: readonly string[]): readonly 
   directory,
   ...argv,
 ];
+
+const startsKubelet = ([command, ...flags]: readonly string[]): boolean =>
+  command === "worker" || (command === "controller" && flags.some((flag) => /^--(single|enable-worker)\b/.test(flag)));
 
 /** Returns the given test prerequisites for a real k0s, and none for the simulator. */
 export const realK0sPrerequisites = (...needs: readonly string[]): readonly string[] => (usesRealK0s ? needs : []);
@@ -92,6 +100,7 @@ async function programPath(): Promise<string> {
 }
 
 export async function createK0sUnderTest(): Promise<K0sUnderTest> {
+  if (isIsolated) checkContractNetwork();
   const program = await programPath();
   const directory = mkdtempSync(join(tmpdir(), "k0s-contract-"));
   mkdirSync(join(directory, "etc/k0s/sim-faults"), { recursive: true });
@@ -102,9 +111,11 @@ export async function createK0sUnderTest(): Promise<K0sUnderTest> {
   const isOwn = (path: string): boolean =>
     isIsolated && PRIVATE_DIRECTORIES.some((privateDir) => path.startsWith(`${privateDir}/`));
   const host = (path: string): string => (usesRealK0s && !isOwn(path) ? path : join(directory, path));
-  const commandOf = (argv: readonly string[]): string[] => [
-    ...(isIsolated ? inMountNamespace(directory, [program, ...argv]) : [program, ...argv]),
-  ];
+  const commandOf = (argv: readonly string[]): string[] => {
+    if (isIsolated && startsKubelet(argv))
+      throw new Error("a real kubelet would change the host's sysctls; use the simulator or a container test");
+    return [...(isIsolated ? inMountNamespace(directory, [program, ...argv]) : [program, ...argv])];
+  };
   const environment = (extra: K0sRunOptions["env"]): Record<string, string> => ({
     PATH: `${isIsolated ? `${directory}/bin:` : ""}${process.env["PATH"] ?? ""}`,
     HOME: "/root",
@@ -115,6 +126,7 @@ export async function createK0sUnderTest(): Promise<K0sUnderTest> {
     directory,
     host,
     write: (path, content) => {
+      if (usesRealK0s && !isOwn(path)) throw new Error(`${path} belongs to the host, so a test must not write it`);
       mkdirSync(dirname(host(path)), { recursive: true });
       writeFileSync(host(path), content);
     },

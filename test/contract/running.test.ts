@@ -80,32 +80,35 @@ const configMap = (name: string): string =>
 const exists = async (name: string): Promise<boolean> => (await get("configmap", name, "-n", "default")).exitCode === 0;
 
 describe("status", () => {
-  testNeeding(needs, "as JSON has the keys a wrapper reads, and says what the node is", async () => {
+  testNeeding(["the stand-in"], "says that a single node runs workloads", async () => {
     await start("--single");
-    const status = await json<Record<string, unknown>>(["status", "-o", "json"]);
-    expect(Object.keys(status)).toEqual(
-      expect.arrayContaining([
-        "Version",
-        "Pid",
-        "Role",
-        "Workloads",
-        "SingleNode",
-        "Args",
-        "WorkerToAPIConnectionStatus",
-        "ClusterConfig",
-        "K0sVars",
-      ]),
-    );
-    expect(status).toMatchObject({ Role: "controller", Workloads: true, SingleNode: true });
+    expect(await json<object>(["status", "-o", "json"])).toMatchObject({
+      Role: "controller",
+      Workloads: true,
+      SingleNode: true,
+    });
     expect((await k0s.run(["status"])).stdout).toMatch(
       /^Version: .*\nProcess ID: \d+\nRole: controller\nWorkloads: true\nSingleNode: true\nKube-api probing successful: true\n/,
     );
   });
-  testNeeding(needs, "a controller without workloads is not listed by kubectl get nodes", async () => {
-    await start();
-    expect(await json<object>(["status", "-o", "json"])).toMatchObject({ Workloads: false, SingleNode: false });
-    expect((await get("nodes")).stdout).toBe("");
-  });
+  testNeeding(
+    needs,
+    "as JSON has the keys a wrapper reads, and a controller without workloads has no Node",
+    async () => {
+      await start();
+      const status = await json<object>(["status", "-o", "json"]);
+      expect(status).toContainKeys([
+        "Version",
+        "Pid",
+        "Args",
+        "WorkerToAPIConnectionStatus",
+        "ClusterConfig",
+        "K0sVars",
+      ]);
+      expect(status).toMatchObject({ Role: "controller", Workloads: false, SingleNode: false });
+      expect((await get("nodes")).stdout).toBe("");
+    },
+  );
   testNeeding(needs, "a second instance is refused while one runs", async () => {
     await start();
     const second = await k0s.run(["controller", "--config", CONFIG, ...FLAGS]);
@@ -125,7 +128,7 @@ describe("the API", () => {
     expect(await json<object>(["kubectl", "get", "--raw", "/version"])).toMatchObject({ major: "1" });
     expect(await k0s.run(["kubectl", "get", "--raw", "/readyz"])).toMatchObject({ exitCode: 0, stdout: "ok" });
   });
-  testNeeding(needs, "registers the node with labels and taints, Ready, once the CNI's files are there", async () => {
+  testNeeding(["the stand-in"], "registers a Ready node with labels, taints and the CNI's files", async () => {
     await start("--enable-worker", "--labels", "pool=edge", "--taints", "dedicated=gpu:NoSchedule");
     const nodes = await until("a node", async () => {
       const list = await json<{ readonly items: readonly NodeObject[] }>(["kubectl", "get", "nodes", "-o", "json"]);
@@ -135,9 +138,7 @@ describe("the API", () => {
     expect(nodes[0]?.spec.taints?.map((taint) => `${taint.key}:${taint.effect}`)).toEqual(
       expect.arrayContaining(["dedicated:NoSchedule", "node-role.kubernetes.io/control-plane:NoSchedule"]),
     );
-    await until("the node is Ready", async () => / Ready /.test((await get("nodes")).stdout), {
-      limitMs: usesRealK0s ? 180_000 : 60_000,
-    });
+    await until("the node is Ready", async () => / Ready /.test((await get("nodes")).stdout), { limitMs: 60_000 });
     expect(readdirSync(k0s.host("/opt/cni/bin")).length).toBeGreaterThan(0);
   });
   testNeeding(["the stand-in"], "in a dual-stack cluster, the kubelet needs an address of each family", async () => {
@@ -196,7 +197,7 @@ describe("tokens", () => {
     expect(result.exitCode).toBe(1);
     expect(result.stderr).toContain("unsupported role");
   });
-  testNeeding(needs, "of a single node are refused", async () => {
+  testNeeding(["the stand-in"], "of a single node are refused", async () => {
     await start("--single");
     const result = await k0s.run(["token", "create"]);
     expect(result).toMatchObject({ exitCode: 1, stdout: "" });

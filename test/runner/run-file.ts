@@ -2,6 +2,7 @@
 import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { ENTER_CONTRACT_NETWORK } from "../contract/network.ts";
 import type { CaseFilter } from "./choose.ts";
 import type { Environment } from "./environment.ts";
 import type { TestFile } from "./files.ts";
@@ -74,6 +75,8 @@ export async function runBunTest(
   // Output goes to a file, because a process that a test leaves running could hold a pipe open for ever.
   const log = openSync(`${base}.log`, "w");
   const env = envFor(files[0]);
+  if (files[0].path.startsWith("test/contract/") && env["K0S"] !== undefined && isPrerequisiteMet("root"))
+    argv.unshift(...ENTER_CONTRACT_NETWORK);
   const child = Bun.spawn(argv, { cwd: repository, stdin: "ignore", stdout: log, stderr: log, detached: true, env });
   const kill = (): void => killGroup(child.pid);
   signal.addEventListener("abort", kill);
