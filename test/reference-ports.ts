@@ -18,6 +18,20 @@ export function renderPortsPage(table: TableFormatter, notice: string): string {
     traffic.from.join(", "),
     traffic.purpose,
   ]);
+  const outgoing = [
+    ["DHCP", "its address", "set [static addresses](../guides/network.md)"],
+    [
+      "the DNS servers from DHCP",
+      "names, and a probe every two minutes",
+      "set `dns.servers`; the probe then goes to those",
+    ],
+    ["`*.debian.pool.ntp.org`", "the time, if DHCP names no NTP server", "set `time.servers`"],
+    [
+      "`quay.io`, and with `volumes` also `docker.io`",
+      "the images of k0s and the volume provisioner",
+      "use [bundles](../guides/offline-images.md) or [mirrors](../guides/proxy-and-registries.md)",
+    ],
+  ];
   const netboot = [
     ["UDP 67, 4011", "proxyDHCP, which names the boot file and hands out no addresses"],
     ["UDP 69", "TFTP for the iPXE loaders; each transfer continues on a random port"],
@@ -41,9 +55,12 @@ With \`ha\`, the node-local load balancer listens on 127.0.0.1, ports 7450 and 7
 
 ## Outgoing
 
-A node connects to DHCP, DNS and NTP servers, to the registries and chart repositories of its images and add-ons, and to whatever its
-document names: the URLs of secrets and image bundles, a release source, an S3 bucket or a log collector. See
-[proxy and registries](../guides/proxy-and-registries.md) and [offline images](../guides/offline-images.md).
+By default, a node contacts only its cluster and these servers. k0s's telemetry and update check are off.
+
+${table(["server", "for", "to avoid it"], outgoing)}
+
+It also contacts the registries of your pods, and whatever its document names: chart repositories, the URLs of secrets and image bundles,
+a release source, an S3 bucket or a log collector.
 
 ## Network boot
 
