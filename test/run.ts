@@ -1,11 +1,12 @@
 /** The test runner behind `./dev test`; docs/development/testing.md describes it. */
 import { dirname, join } from "node:path";
 import { buildContainerNodeRootfs } from "../sandbox/container/image.ts";
-import { chooseTestK0s, k0sChoiceToEnvironment, type TestK0sChoice } from "../sandbox/container/k0s.ts";
+import { k0sChoiceToEnvironment, type TestK0sChoice } from "../sandbox/container/k0s.ts";
 import { chooseQemuAccelerator, formatAcceleratorChoice } from "../sandbox/qemu/accel.ts";
 import { buildTestImage } from "./qemu/harness/image.ts";
 import { getInstalledBaseDisk } from "./qemu/harness/installed.ts";
 import { type TestSelection, parseTestSelection, TEST_RUNNER_USAGE } from "./runner/choose.ts";
+import { chooseK0sForRun } from "./runner/k0s.ts";
 import { runTests } from "./runner/run-tests.ts";
 
 const repository = join(import.meta.dir, "..");
@@ -37,13 +38,7 @@ async function main(argv: readonly string[]): Promise<number> {
   let k0s: TestK0sChoice | undefined;
   try {
     choice = parseTestSelection(repository, argv);
-    // A listing downloads nothing, but checks a k0s that was named, so that ./dev reports a wrong one early.
-    const named = choice.k0s ?? (process.env["CORIUM_K0S"] || undefined);
-    if (choice.k0s !== undefined || choice.files.some(({ kind }) => kind === "container"))
-      k0s = chooseTestK0s(
-        { k0s: named ?? (choice.listing === undefined ? undefined : "sim"), images: choice.images },
-        print,
-      );
+    k0s = chooseK0sForRun(repository, choice);
   } catch (error) {
     const message = (error as Error).message.replace(/\. To specify a positional.*/, "");
     process.stderr.write(`dev test: ${message}\n\n${TEST_RUNNER_USAGE}\n`);

@@ -4,7 +4,7 @@ import { basename, join } from "node:path";
 import { createTestCctlUser, type TestCctlUser } from "../qemu/node.ts";
 import { checkInotifyLimit } from "./host-limits.ts";
 import { buildContainerNodeRootfs } from "./image.ts";
-import { chooseTestK0s, type TestK0sChoice } from "./k0s.ts";
+import { checkImageSource, chooseTestK0s, type TestK0sChoice } from "./k0s.ts";
 import { type BridgeNetwork, type BridgeNetworkOptions, createBridgeNetwork } from "./network.ts";
 import { type ContainerNode, createContainerNode } from "./node.ts";
 import { runProgramOrThrow } from "./process.ts";
@@ -67,16 +67,16 @@ export interface ContainerLabOptions extends Pick<BridgeNetworkOptions, "hasOwnD
 export async function createContainerTestLab(options: ContainerLabOptions = {}): Promise<ContainerLab> {
   const { simulatorSpeed = SIMULATOR_SPEED, hasOwnDns = false } = options;
   const k0s = chooseTestK0s();
+  checkImageSource(k0s);
   checkInotifyLimit(MAX_TEST_NODES, k0s);
   const built = options.nodeRoot ?? process.env["CORIUM_CONTAINER_ROOT"] ?? (await buildContainerNodeRootfs(k0s));
   const directory = createLabDirectory();
   // The next build replaces the built directory, so the nodes run from hard links to it.
   const root = join(directory, "root");
   await runProgramOrThrow(["cp", "-al", built, root]);
-  const hasInternet = k0s.isReal && k0s.images === undefined;
   const network = await createBridgeNetwork({
     log: join(directory, "network.log"),
-    hasInternet,
+    hasInternet: k0s.pullsImages,
     hasOwnDns,
     isDetached: false,
   });

@@ -1,5 +1,5 @@
 /** Chooses k0s in a child process, because the download blocks its process, which could then report no progress. */
-import { chooseTestK0s, type TestK0sChoice, type TestK0sOptions } from "../container/k0s.ts";
+import { chooseDevUpContainerK0s, type TestK0sChoice, type TestK0sOptions } from "../container/k0s.ts";
 import { type ChosenK0s, chooseK0s, type DevK0sBinaryOptions, SIMULATOR } from "./k0s.ts";
 
 type Request = { readonly vm: DevK0sBinaryOptions } | { readonly container: TestK0sOptions };
@@ -36,7 +36,10 @@ function handleRequest(request: Request): Response<ChosenK0s> {
   const notices: string[] = [];
   const emit: Emit = (text) => void notices.push(text);
   try {
-    return { chosen: "vm" in request ? chooseK0s(request.vm, emit) : chooseTestK0s(request.container, emit), notices };
+    return {
+      chosen: "vm" in request ? chooseK0s(request.vm, emit) : chooseDevUpContainerK0s(request.container, emit),
+      notices,
+    };
   } catch (error) {
     return { error: error instanceof Error ? error.message : String(error) };
   }

@@ -103,6 +103,10 @@ describe("./dev up", () => {
     expect(chosen).not.toHaveProperty("program");
   });
 
+  testNeeding(["curl"], "does not fall back to the simulator if the release was asked for", () => {
+    expect(() => choose({ given: "download" })).toThrow("failed to download");
+  });
+
   testNeeding(["curl"], "reports a download with the wrong checksum as a checksum error", () => {
     const version = k0sVersionLock.default;
     mkdirSync(join(directory, "altered", version), { recursive: true });

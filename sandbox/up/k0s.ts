@@ -18,7 +18,7 @@ export interface ChosenK0s {
 export interface DevK0sBinaryOptions {
   /** Defaults to the host's. */
   readonly architecture?: Architecture;
-  /** The value of `--k0s`: `sim` or a file path. If undefined, the release is downloaded. */
+  /** The value of `--k0s`: `sim`, `download` or a file path. If undefined, the release is used if it can be. */
   readonly given: string | undefined;
   /** The free memory on the host. */
   readonly memoryMiB: number;
@@ -49,7 +49,7 @@ const TOO_SLOW_WITHOUT_KVM =
 
 /** Chooses the k0s to run. If it falls back to the simulator, it reports the reason through `emit`. */
 export function chooseK0s(options: DevK0sBinaryOptions, emit: (text: string) => void): ChosenK0s {
-  const { architecture = HOST_ARCHITECTURE, given, memoryMiB, isEmulated = false, stallSeconds } = options;
+  const { architecture = HOST_ARCHITECTURE, given, memoryMiB, isEmulated = false } = options;
   if (given === "sim") return SIMULATOR;
   if (architecture !== HOST_ARCHITECTURE) {
     // The same binary also serves as kubectl on the host.
@@ -62,7 +62,7 @@ export function chooseK0s(options: DevK0sBinaryOptions, emit: (text: string) => 
   const memory = `a VM with real k0s needs ${REAL_K0S_MEMORY_MIB} MiB of memory, but only ${memoryMiB} MiB are free on this host`;
   if (given !== undefined) {
     if (isLowOnMemory) throw new Error(`${memory}; pass --k0s sim to use the simulator, which needs less`);
-    const chosen = chooseK0sFile(resolve(given));
+    const chosen = given === "download" ? downloadRelease(options) : chooseK0sFile(resolve(given));
     if (isEmulated) emit(`warning: ${TOO_SLOW_WITHOUT_KVM}; \`sudo ./dev up --container\` needs no KVM`);
     return chosen;
   }
@@ -76,22 +76,26 @@ export function chooseK0s(options: DevK0sBinaryOptions, emit: (text: string) => 
     return SIMULATOR;
   }
   try {
-    const { tree } = prepareK0sArtifact({
-      architecture,
-      source: "download",
-      repository,
-      cache: options.cache ?? join(repository, "out/cache"),
-      work: join(repository, "out/work", String(process.pid)),
-      stallSeconds,
-      ...(options.releases === undefined ? {} : { releases: options.releases }),
-    });
-    return { argv: ["--k0s", "download"], program: join(tree, "usr/bin/k0s"), name: "the official k0s release" };
+    return downloadRelease(options);
   } catch (error) {
     if (!(error instanceof BuildError)) throw error;
     const [why] = error.message.split("\n");
     emit(`${why}; using the simulator instead (pass --k0s PATH to use a local file)`);
     return SIMULATOR;
   }
+}
+
+function downloadRelease({ cache, releases, stallSeconds }: DevK0sBinaryOptions): ChosenK0s {
+  const { tree } = prepareK0sArtifact({
+    architecture: HOST_ARCHITECTURE,
+    source: "download",
+    repository,
+    cache: cache ?? join(repository, "out/cache"),
+    work: join(repository, "out/work", String(process.pid)),
+    stallSeconds,
+    ...(releases === undefined ? {} : { releases }),
+  });
+  return { argv: ["--k0s", "download"], program: join(tree, "usr/bin/k0s"), name: "the official k0s release" };
 }
 
 function chooseK0sFile(path: string): ChosenK0s {

@@ -4,6 +4,7 @@
  * Runs applications with volumes and add-ons on a real k0s, and brings their data back after the loss of a machine. Each
  * group has a cluster of its own; select one with `bun test -t TITLE`.
  */
+import { NEEDS_TRAEFIK } from "../runner/needs.ts";
 import { ADDON_SOURCE_STEPS, expectOneNodeExampleAnswers } from "./applications/addons.ts";
 import * as copy from "./applications/copy.ts";
 import * as host from "./applications/host.ts";
@@ -12,10 +13,12 @@ import * as restore from "./applications/restore.ts";
 import * as shop from "./applications/shop.ts";
 import * as volumes from "./applications/volumes.ts";
 import { expectWorkerProfileLoaded } from "./applications/worker-profile.ts";
-import { describeRealLife } from "./cluster-life/describe-life.ts";
+import { describeRealLife, describeRealLifeNeeding } from "./cluster-life/describe-life.ts";
 import { expectControllerAndWorkerForm, expectSingleNodeForms } from "./outages/clusters.ts";
 
-describeRealLife("a shop on a single node", (step) => {
+const describeShop = describeRealLifeNeeding([...NEEDS_TRAEFIK, "S3 server"]);
+
+describeShop("a shop on a single node", (step) => {
   step("responds after one command", shop.expectShopOpensOnSingleNode);
   step("comes back on a machine with another name, and keeps its files' attributes", (site) =>
     restore.expectAttributesKept(site, () => shop.expectShopRestored(site, "s2")),
@@ -29,7 +32,7 @@ describeRealLife("a shop on a single node", (step) => {
   step("gets one claim back from a chosen snapshot", restore.expectClaimRestoredAlone);
 });
 
-describeRealLife("a shop on a worker", (step) => {
+describeShop("a shop on a worker", (step) => {
   step("responds after one command", shop.expectShopOpensOnWorker);
   step("writes nothing during a pause", pause.expectPauseStopsWrites);
   step("resumes when the backup is killed", pause.expectPodsResumeAfterKill);
@@ -39,7 +42,7 @@ describeRealLife("a shop on a worker", (step) => {
   step("gets no good copy from an interrupted backup", copy.expectInterruptedCopiesDiscarded);
 });
 
-describeRealLife("a shop on one of two controllers", (step) => {
+describeShop("a shop on one of two controllers", (step) => {
   step("responds after one command", shop.expectShopOpensOnController);
   step("comes back when that controller is replaced", shop.expectShopControllerReplaced);
 });
@@ -68,13 +71,13 @@ describeRealLife("a worker that gets volumes in service", (step) => {
 });
 
 describeRealLife("add-ons", (step) => {
-  for (const [title, run] of ADDON_SOURCE_STEPS) step(title, run);
+  for (const [title, run, needs] of ADDON_SOURCE_STEPS) step(title, run, needs);
 });
 
 describeRealLife("a worker profile", (step) => {
   step("is loaded by every kubelet when the apply ends", expectWorkerProfileLoaded);
 });
 
-describeRealLife("the example with one node", (step) => {
+describeRealLifeNeeding(NEEDS_TRAEFIK)("the example with one node", (step) => {
   step("serves a page that survives a restart of its pod", expectOneNodeExampleAnswers);
 });

@@ -8,13 +8,14 @@
 import { expect } from "bun:test";
 import { mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import type { AddressInfo } from "node:net";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import { getFileBesideBundle, NEEDS_POSTGRES } from "../runner/needs.ts";
 import type { SeaweedFs } from "../s3/seaweedfs.ts";
 import { startRelay } from "../support/relay.ts";
 import { runCctlOnTerminal, runCctlOrThrow } from "./cluster-file/run.ts";
 import { CLUSTER_APPLY, CLUSTER_FILE, KUBECONFIG_FILE, SITE_CONTROLLERS, SITE_WORKERS } from "./cluster-file/site.ts";
-import { describeRealLife } from "./cluster-life/describe-life.ts";
+import { describeRealLifeNeeding } from "./cluster-life/describe-life.ts";
 import { FIREWALL, type LifeSite } from "./cluster-life/site.ts";
 import { downloadNewestBackup, prepareBackupBlock, startBucket } from "./dead-site/bucket.ts";
 import { expectRowsKept, readCommittedRows, renderPostgresManifest } from "./dead-site/postgres.ts";
@@ -23,6 +24,7 @@ const SLOW_LINK_BYTES_PER_SECOND = 10e6 / 8;
 const BUNDLE = "images/postgres.tar";
 const SAFE_PLACE = ["operator-ca.key", "operator-ca.pem", "backups.key"];
 
+const describeSite = describeRealLifeNeeding([NEEDS_POSTGRES, "S3 server"]);
 let bucket: SeaweedFs;
 
 const getController = (site: LifeSite) => site.node(site.file.machines[0]?.name ?? "");
@@ -37,7 +39,7 @@ async function openSite(site: LifeSite, uploadBytesPerSecond?: number): Promise<
     uploadBytesPerSecond,
   );
   lab.onClose(() => Promise.all([link.close(), bucket.stop()]));
-  const bundle = join(dirname(lab.k0s.images ?? ""), "postgres-image.tar");
+  const bundle = getFileBesideBundle("postgres-image.tar");
   mkdirSync(join(lab.operator.directory, "images"));
   symlinkSync(bundle, join(lab.operator.directory, BUNDLE));
   const images = [{ name: "postgres", sha256: sha256Of(readFileSync(bundle)) }];
@@ -99,7 +101,7 @@ async function restoreStepByStep(site: LifeSite): Promise<void> {
   await site.apply(...(others.length === 0 ? [] : ["--replace", others.join(",")]));
 }
 
-describeRealLife("a single node behind a slow link", (step) => {
+describeSite("a single node behind a slow link", (step) => {
   step("runs PostgreSQL after one command", async (site) => {
     site.file.machines = [{ name: "s1", number: 11, role: "single" }];
     await openSite(site, SLOW_LINK_BYTES_PER_SECOND);
@@ -122,7 +124,7 @@ describeRealLife("a single node behind a slow link", (step) => {
   );
 });
 
-describeRealLife("three controllers and a worker", (step) => {
+describeSite("three controllers and a worker", (step) => {
   step("run PostgreSQL on each machine", async (site) => {
     site.file.machines = [...SITE_CONTROLLERS, ...SITE_WORKERS.slice(0, 1)];
     site.file.blocks = { all: { firewall: FIREWALL } };

@@ -9,7 +9,7 @@ import { CONTAINER_LAB_GATEWAY_ADDRESS as GATEWAY } from "../../sandbox/containe
 import { runProgramOrThrow } from "../../sandbox/container/process.ts";
 import type { SeaweedFs } from "../s3/seaweedfs.ts";
 import { runCctlOrThrow } from "./cluster-file/run.ts";
-import { describeRealLife } from "./cluster-life/describe-life.ts";
+import { describeRealLifeNeeding } from "./cluster-life/describe-life.ts";
 import type { LifeSite } from "./cluster-life/site.ts";
 import { downloadNewestBackup, prepareBackupBlock, startBucket } from "./dead-site/bucket.ts";
 import { eventually } from "./harness/eventually.ts";
@@ -96,7 +96,7 @@ const describeOriginal = async ({ lab: { operator } }: LifeSite) => ({
   ]),
 });
 
-describeRealLife("a rehearsal beside the original", (step) => {
+describeRealLifeNeeding(["S3 server"])("a rehearsal beside the original", (step) => {
   let before: Awaited<ReturnType<typeof describeOriginal>>;
 
   step("has an original whose pods call out", async (site) => {

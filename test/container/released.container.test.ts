@@ -4,7 +4,7 @@
  * Mixes the last release with this source tree: its cctl with these nodes, and this cctl with its nodes and its store.
  * The release is built from the repository's history. Each test of a group continues from the previous one.
  */
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { cpSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
@@ -14,6 +14,7 @@ import { cctlPath } from "../../sandbox/qemu/node.ts";
 import { until } from "../../sandbox/until.ts";
 import { EARLY_RELEASE, LAST_RELEASE, buildReleasedContainerRoot } from "../qemu/harness/released-image.ts";
 import { createReplaceableCctl } from "../qemu/harness/replaceable-cctl.ts";
+import { testNeeding } from "../runner/needs.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { expectApplyChangesNothing, expectNothingPending, expectOneCluster } from "./cluster-file/checks.ts";
 import { runCctlOrThrow } from "./cluster-file/run.ts";
@@ -200,7 +201,8 @@ describeMix(
 );
 
 if (!isEarly)
-  test(
+  testNeeding(
+    ["S3 server"],
     "one command restores the backup and the volume repository of a released node, with the released store",
     async () => {
       const machines: readonly SiteMachine[] = [{ name: "s1", number: 11, role: "single" }];

@@ -10,10 +10,11 @@ import { join } from "node:path";
 import { chooseTestK0s } from "../../sandbox/container/k0s.ts";
 import { type ContainerLab, createContainerTestLab } from "../../sandbox/container/lab.ts";
 import { NEXT_K0S_MINOR_EDITS } from "../qemu/harness/releases.ts";
+import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { startCctl } from "./cluster-file/run.ts";
 import { CLUSTER_FILE, SITE_CONTROLLERS, SITE_WORKERS, createSite } from "./cluster-file/site.ts";
-import { createLifeSite } from "./cluster-life/site.ts";
+import { createLifeSite, type LifeSite } from "./cluster-life/site.ts";
 import { eventually } from "./harness/eventually.ts";
 import { renderOrdersManifest, whileClientRuns } from "./rolling-upgrade/client.ts";
 import { buildContainerRelease, installSlots } from "./rolling-upgrade/slots.ts";
@@ -26,21 +27,13 @@ const FAILURE_DROP_IN = {
 
 const k0s = chooseTestK0s();
 const { CORIUM_OLDER_K0S: olderProgram, CORIUM_OLDER_K0S_IMAGES: olderImages } = process.env;
-// The releases are hard links into the build cache, so they must be on its filesystem.
-const directory = mkdtempSync(join(import.meta.dir, "../../out/rolling-upgrade-"));
-afterAll(() => rmSync(directory, { recursive: true, force: true }));
+const needs = k0s.isReal ? ["CORIUM_OLDER_K0S", ...(k0s.images === undefined ? [] : ["CORIUM_OLDER_K0S_IMAGES"])] : [];
+const canRun = needs.every(isPrerequisiteMet);
+let older: Awaited<ReturnType<typeof buildContainerRelease>>;
+let newer: typeof older;
+let lab: ContainerLab;
+let site: LifeSite;
 
-const olderK0s = k0s.isReal && olderProgram ? chooseTestK0s({ k0s: olderProgram }) : chooseTestK0s({ k0s: "sim" });
-if (k0s.isReal && !olderK0s.isReal) throw new Error("set CORIUM_OLDER_K0S to an older k0s binary, or pass --k0s sim");
-const older = await buildContainerRelease(directory, "1.0.0-dev", { buildOptions: olderK0s.argv });
-const newer = await buildContainerRelease(directory, "1.1.0-dev", {
-  buildOptions: k0s.argv,
-  files: FAILURE_DROP_IN,
-  edits: k0s.isReal ? [] : NEXT_K0S_MINOR_EDITS,
-});
-
-const lab = await createContainerTestLab({ nodeRoot: newer.root });
-afterAll(() => lab.close(), 600_000);
 const boot: ContainerLab["boot"] = async (name, number) => {
   const node = lab.create(name, number);
   installSlots(node, [older, newer]);
@@ -51,9 +44,25 @@ const boot: ContainerLab["boot"] = async (name, number) => {
   await node.start();
   return node;
 };
-const site = createLifeSite(createSite({ ...lab, boot }));
+
+if (canRun) {
+  // The releases are hard links into the build cache, so they must be on its filesystem.
+  const directory = mkdtempSync(join(import.meta.dir, "../../out/rolling-upgrade-"));
+  afterAll(() => rmSync(directory, { recursive: true, force: true }));
+  const olderK0s = chooseTestK0s({ k0s: k0s.isReal ? olderProgram : "sim" });
+  older = await buildContainerRelease(directory, "1.0.0-dev", { buildOptions: olderK0s.argv });
+  newer = await buildContainerRelease(directory, "1.1.0-dev", {
+    buildOptions: k0s.argv,
+    files: FAILURE_DROP_IN,
+    edits: k0s.isReal ? [] : NEXT_K0S_MINOR_EDITS,
+  });
+  lab = await createContainerTestLab({ nodeRoot: newer.root });
+  afterAll(() => lab.close(), 600_000);
+  site = createLifeSite(createSite({ ...lab, boot }));
+}
+
 const UPGRADE_TIMEOUT_MS = 2_700_000;
-const step = createTestSequence(UPGRADE_TIMEOUT_MS + 600_000);
+const step = canRun ? createTestSequence(UPGRADE_TIMEOUT_MS + 600_000) : testNeeding.bind(undefined, needs);
 const upgrade = (...flags: readonly string[]) =>
   startCctl(lab.operator, ["upgrade", "-f", CLUSTER_FILE, newer.bundle, "--yes", ...flags], UPGRADE_TIMEOUT_MS)
     .finished;

@@ -19,8 +19,8 @@ With PART-OF-A-PATH, runs the files of any tier that have it in their path, with
   --name TEXT     run only the cases that have TEXT in their name
   --through TEXT  also run the cases before them, for files whose cases build on each other
   --seed N        replace every fixed seed
-  --k0s FILE|sim  use this k0s, or the simulator, in container tests (or set CORIUM_K0S)
-  --images FILE   give container nodes this image bundle (or set CORIUM_K0S_IMAGES)
+  --k0s FILE      use this k0s instead of the simulator, or "download" for the locked release (or set CORIUM_K0S)
+  --images FILE   give a real k0s this image bundle, or "download" for internet access (or set CORIUM_K0S_IMAGES)
   --jobs N        keep N CPUs busy; the default is all of them
   --list          print the selected files and run nothing
   --list-needs    print what the selected files need and run nothing`;

@@ -11,6 +11,8 @@ export interface TestFileInputs {
   readonly paths: readonly string[];
   /** A hash of the names, modes and contents of the inputs. */
   readonly hash: string;
+  /** True if the k0s of the run is an input too. */
+  readonly usesK0s: boolean;
   /**
    * Checks whether an input was modified or removed since the repository was scanned. Files that ended together share
    * `checked`, so that each input is inspected once.
@@ -20,6 +22,7 @@ export interface TestFileInputs {
 
 const COMMON_INPUTS = ["bun.lock", "bunfig.toml", "package.json", "tsconfig.json", "dev", "test/runner/preload.ts"];
 const SIMULATOR = "test/qemu/k0s-sim/";
+const K0S_CHOICE = "sandbox/container/k0s.ts";
 /** These name the root of the repository only to reach tools in out/. */
 const READS_NO_SOURCES = ["test/runner/needs.ts"];
 const TOUCHES_FILES = /\bimport\.meta\.(?!main)|"node:(fs|child_process)|\bBun\.(file|spawn|build|Glob|\$)/;
@@ -39,6 +42,7 @@ function pathsIn(text: string): readonly string[] {
 interface Source {
   readonly stamp: string;
   readonly hash: string;
+  readonly imports: readonly string[];
   /** The files that this one imports or names. */
   readonly uses: readonly string[];
   /** A source that names the root of the repository or a build result may reach anything. */
@@ -70,15 +74,11 @@ export function scanTestInputs(repository: string): (file: Pick<TestFile, "path"
     const named = pathsIn(text);
     const resolve = (from: string, name: string): string => join(from, name).replace(/\/$/, "");
     const directory = dirname(path);
-    if (!TOUCHES_FILES.test(text) || READS_NO_SOURCES.includes(path)) {
-      const imported = named.filter((name) => /^\.\.?\/.*\.\w+$/.test(name));
-      return {
-        stamp,
-        hash,
-        uses: imported.flatMap((name) => filesUnder.get(resolve(directory, name)) ?? []),
-        usesRoot: false,
-      };
-    }
+    const imports = named
+      .filter((name) => /^\.\.?\/.*\.\w+$/.test(name))
+      .flatMap((name) => filesUnder.get(resolve(directory, name)) ?? []);
+    if (!TOUCHES_FILES.test(text) || READS_NO_SOURCES.includes(path))
+      return { stamp, hash, imports, uses: imports, usesRoot: false };
     const isLocated = /\bimport\.meta\.(?!main)/.test(text);
     const targets = named.flatMap((name) => [resolve(directory, name), resolve(".", name)]);
     const uses = targets.flatMap((target) => filesUnder.get(target) ?? []).filter((each) => !each.endsWith(".test.ts"));
@@ -86,11 +86,16 @@ export function scanTestInputs(repository: string): (file: Pick<TestFile, "path"
     const nearby = isLocated ? (filesUnder.get(directory) ?? []).filter((each) => !isCode(each)) : [];
     const namesRoot = isLocated && named.some((name) => name.startsWith("..") && resolve(directory, name) === ".");
     const usesRoot = namesRoot || targets.some((target) => target.startsWith("out/"));
-    return { stamp, hash, uses: [...new Set([...uses, ...nearby])], usesRoot };
+    return { stamp, hash, imports, uses: [...new Set([...uses, ...nearby])], usesRoot };
   }
 
   const sources = new Map(all.map((path) => [path, readSource(path)]));
   const hasChanged = (path: string): boolean => stampOf(join(repository, path)) !== sources.get(path)?.stamp;
+  const importsK0sChoice = (path: string): boolean => {
+    const imported = new Set([path]);
+    for (const each of imported) for (const next of sources.get(each)?.imports ?? []) imported.add(next);
+    return imported.has(K0S_CHOICE);
+  };
   return ({ path, kind }) => {
     const bootsImage = kind === "vm" || kind === "container";
     const reached = new Set([path, ...COMMON_INPUTS, ...(bootsImage ? all.filter(isInImage) : [])]);
@@ -103,6 +108,7 @@ export function scanTestInputs(repository: string): (file: Pick<TestFile, "path"
     const paths = usesAll ? all : all.filter((each) => reached.has(each));
     return {
       paths,
+      usesK0s: kind === "container" || (kind === "vm" && importsK0sChoice(path)),
       hash: createHash("sha256")
         .update(paths.map((each) => sources.get(each)?.hash).join(""))
         .digest("hex"),

@@ -4,7 +4,7 @@
  */
 import { test } from "bun:test";
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 
 const repository = join(import.meta.dir, "../..");
 
@@ -27,6 +27,23 @@ export const seaweedFsProgram = join(repository, "out/s3/bin/weed");
 
 const PATH = `${pathWithKubernetesTools}:/usr/sbin:/sbin`;
 
+const BESIDE_BUNDLE = " beside the image bundle";
+export const NEEDS_TRAEFIK = [`traefik.tgz${BESIDE_BUNDLE}`, `traefik-image.tar${BESIDE_BUNDLE}`] as const;
+export const NEEDS_POSTGRES = `postgres-image.tar${BESIDE_BUNDLE}`;
+
+function findFileBesideBundle(name: string): string | undefined {
+  const bundle = process.env["CORIUM_K0S_IMAGES"] ?? "";
+  const path = join(dirname(bundle), name);
+  return !["", "download"].includes(bundle) && existsSync(path) ? resolve(path) : undefined;
+}
+
+/** Returns the path of a file that the test has declared as a need. */
+export function getFileBesideBundle(name: string): string {
+  const path = findFileBesideBundle(name);
+  if (path === undefined) throw new Error(`this test must be skipped: it needs ${name}${BESIDE_BUNDLE}`);
+  return path;
+}
+
 /** The prerequisites that have their own check. Any other prerequisite is the name of a program. */
 const customChecks: Readonly<Record<string, () => boolean>> = {
   root: () => process.getuid?.() === 0,
@@ -46,8 +63,10 @@ const customChecks: Readonly<Record<string, () => boolean>> = {
   "S3 server": () => existsSync(seaweedFsProgram),
   "cgroup v2": () => findCgroup2Mount() !== undefined,
   "/dev/fuse": () => existsSync("/dev/fuse"),
-  /** For container tests. The runner sets this variable to the k0s that it has chosen. */
+  /** For container and VM tests. The runner sets this variable to the k0s that it has chosen. */
   "a real k0s to run pods": () => ![undefined, "", "sim"].includes(process.env["CORIUM_K0S"]),
+  CORIUM_OLDER_K0S: () => Boolean(process.env["CORIUM_OLDER_K0S"]),
+  CORIUM_OLDER_K0S_IMAGES: () => Boolean(process.env["CORIUM_OLDER_K0S_IMAGES"]),
   /** For contract tests against a real k0s, which K0S=/path selects. */
   "a real k0s": () => process.env["K0S"] !== undefined,
   /** Enables the test that renews a mirrored system, which is too slow to run by default. */
@@ -56,6 +75,7 @@ const customChecks: Readonly<Record<string, () => boolean>> = {
 };
 
 export function isPrerequisiteMet(need: string): boolean {
+  if (need.endsWith(BESIDE_BUNDLE)) return findFileBesideBundle(need.replace(BESIDE_BUNDLE, "")) !== undefined;
   return customChecks[need]?.() ?? Bun.which(need, { PATH }) !== null;
 }
 

@@ -182,6 +182,16 @@ test("the closing lines say that the simulator ran and that cases were skipped",
   expect(text).toMatch(/k0s simulator.*\n.*real pods.*1 container case was skipped.*\n1 passed, 0 failed, 1 skipped$/);
 });
 
+test("another k0s reruns only the VM files that choose one", async () => {
+  const { repository } = createTemporaryRepository({
+    "sandbox/container/k0s.ts": "",
+    "plain.vm.test.ts": fileWith({ plain: "" }),
+    "real.vm.test.ts": fileWith({ real: "" }, 'import "./sandbox/container/k0s.ts";'),
+  });
+  await run(repository, ["--all"], { env: { CORIUM_K0S: "sim" } });
+  expect((await run(repository, ["--all"], { env: { CORIUM_K0S: "other" } })).ran).toEqual(["real"]);
+});
+
 test("a failed build of the image fails the run", async () => {
   const buildContainerNodeRootfs = () => Promise.reject(new Error("no space left"));
   const outcome = await run(createTemporaryRepository(CONTAINER).repository, ["--system"], {

@@ -8,7 +8,7 @@ import { DEFAULT_TEST_SEED, parsePrintedSeeds } from "../support/seed.ts";
 import type { TestSelection } from "./choose.ts";
 import { createTestEnvironment, type Environment } from "./environment.ts";
 import type { TestFile } from "./files.ts";
-import { scanTestInputs } from "./inputs.ts";
+import { scanTestInputs, type TestFileInputs } from "./inputs.ts";
 import { isPrerequisiteMet } from "./needs.ts";
 import {
   describeCommit,
@@ -34,9 +34,9 @@ export interface TestRunContext extends TestSummaryContext {
 }
 
 /** Hashes the inputs of a file together with the variables that change what it does. */
-function fingerprintOf(file: TestFile, inputsHash: string, env: Environment): string {
+function fingerprintOf(file: TestFile, { hash, usesK0s }: TestFileInputs, env: Environment): string {
   const settings = Object.entries(env)
-    .filter(([name]) => /^(CORIUM_|K0S$)/.test(name) && (file.kind === "container" || !name.startsWith("CORIUM_K0S")))
+    .filter(([name]) => /^(CORIUM_|K0S$)/.test(name) && (usesK0s || !name.startsWith("CORIUM_K0S")))
     .toSorted(([a], [b]) => a.localeCompare(b))
     .map(([name, value = ""]) => {
       // A variable may name a file, such as k0s, that is replaced under the same name.
@@ -44,7 +44,7 @@ function fingerprintOf(file: TestFile, inputsHash: string, env: Environment): st
       return [name, value, stat?.size, stat?.mtimeMs];
     });
   return createHash("sha256")
-    .update(JSON.stringify([inputsHash, file.part, settings]))
+    .update(JSON.stringify([hash, file.part, settings]))
     .digest("hex");
 }
 
@@ -87,7 +87,7 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
     const result = readTestResult(repository, file.path);
     if (
       result !== undefined &&
-      canReuseTestResult(result, fingerprintOf(file, inputsOf(file).hash, settings), isPrerequisiteMet)
+      canReuseTestResult(result, fingerprintOf(file, inputsOf(file), settings), isPrerequisiteMet)
     )
       results.set(file.path, result);
   }
@@ -127,7 +127,7 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
     const { passed, failed, reasons } = fileRun.verdict;
     const result: TestFileResult = {
       commit: wasEdited && !commit.endsWith(DIRTY_COMMIT_SUFFIX) ? `${commit}${DIRTY_COMMIT_SUFFIX}` : commit,
-      fingerprint: wasEdited ? "" : fingerprintOf(file, inputs.hash, settings),
+      fingerprint: wasEdited ? "" : fingerprintOf(file, inputs, settings),
       seconds,
       passed,
       failed,

@@ -6,7 +6,7 @@ import { describeTiersNotRun } from "./tiers.ts";
 export interface TestSummaryContext {
   readonly print: (line: string) => void;
   readonly signal: AbortSignal;
-  /** The k0s of the container tests. Undefined when none of them is selected. */
+  /** Undefined when no selected file runs a k0s. */
   readonly k0s: { readonly isReal: boolean; readonly name: string } | undefined;
 }
 
@@ -33,7 +33,7 @@ function describeK0s({ isReal, name }: NonNullable<TestSummaryContext["k0s"]>, s
   if (isReal) return [`container tests used the real k0s: ${name}${skipped > 0 ? `; ${cases}` : ""}`];
   return [
     "container tests used the k0s simulator, which is not Kubernetes",
-    `cases that need real pods did not run (${cases}); pass --k0s FILE [--images FILE] to run them`,
+    `cases that need real pods did not run (${cases}); pass --k0s FILE --images FILE to run them`,
   ];
 }
 

@@ -7,6 +7,7 @@ import { parse } from "yaml";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 import { runOnSandboxHost } from "../../../sandbox/container/process.ts";
 import { createTestCa, startTestHttpServer } from "../../qemu/harness/http.ts";
+import { getFileBesideBundle, NEEDS_TRAEFIK } from "../../runner/needs.ts";
 import { packTestChart } from "../../support/chart-file.ts";
 import { examplesDirectory } from "../../support/examples.ts";
 import { runCctlOrThrow } from "../cluster-file/run.ts";
@@ -14,7 +15,7 @@ import type { LifeSite } from "../cluster-life/site.ts";
 import { eventually } from "../harness/eventually.ts";
 import { WORKLOAD_IMAGE, renderWebServerManifest } from "../harness/workload.ts";
 
-type Steps = readonly (readonly [title: string, run: (site: LifeSite) => Promise<void>])[];
+type Steps = readonly (readonly [title: string, run: (site: LifeSite) => Promise<void>, needs?: readonly string[]])[];
 
 const MACHINE = { name: "s1", number: 11, role: "single" } as const;
 const PASSWORD = '#hunter2: "a" \\ *';
@@ -99,7 +100,7 @@ async function expectChartFileRestored(site: LifeSite): Promise<void> {
 }
 
 async function expectAddonGetsNewBundle(site: LifeSite): Promise<void> {
-  await withTraefikFiles(site, async (chart, image) => {
+  await withTraefikFiles(async (chart, image) => {
     site.file.blocks.all = { ...site.file.blocks.all, images: [image] };
     put(site, "traefik.tgz", chart);
     const values = { service: { spec: { type: "ClusterIP" } } };
@@ -142,7 +143,7 @@ export const ADDON_SOURCE_STEPS: Steps = [
   ["a changed chart file of the same version upgrades the release", expectChangedFileUpgrades],
   ["the password is neither in the journal nor in the support archive", expectPasswordHidden],
   ["a restore brings the chart file back on a blank machine", expectChartFileRestored],
-  ["one apply adds an add-on and the bundle with its image", expectAddonGetsNewBundle],
+  ["one apply adds an add-on and the bundle with its image", expectAddonGetsNewBundle, NEEDS_TRAEFIK],
   ["an add-on fails after its timeout, and names the Service, the claim and the image", expectCausesNamed],
 ];
 
@@ -163,16 +164,12 @@ async function waitForPage(site: LifeSite, starts: number): Promise<void> {
   });
 }
 
-/** Traefik's chart and image are the files traefik.tgz and traefik-image.tar beside the test's image bundle. */
-async function withTraefikFiles(
-  site: LifeSite,
-  work: (chart: Buffer, image: object) => Promise<unknown>,
-): Promise<void> {
-  const directory = dirname(site.lab.k0s.images ?? "");
-  const server = startTestHttpServer({ directory });
+async function withTraefikFiles(work: (chart: Buffer, image: object) => Promise<unknown>): Promise<void> {
+  const image = getFileBesideBundle("traefik-image.tar");
+  const server = startTestHttpServer({ directory: dirname(image) });
   try {
-    const sha256 = sha256Of(readFileSync(join(directory, "traefik-image.tar")));
-    await work(readFileSync(join(directory, "traefik.tgz")), {
+    const sha256 = sha256Of(readFileSync(image));
+    await work(readFileSync(getFileBesideBundle("traefik.tgz")), {
       name: "traefik",
       sha256,
       url: `${server.url}/traefik-image.tar`,
@@ -187,7 +184,7 @@ export async function expectOneNodeExampleAnswers(site: LifeSite): Promise<void>
   const { cluster, volumes, addons, manifests } = parse(text) as Record<string, object> & {
     addons: [{ name: string }];
   };
-  await withTraefikFiles(site, async (chart, image) => {
+  await withTraefikFiles(async (chart, image) => {
     site.file.machines = [MACHINE];
     site.file.blocks = { all: { cluster, volumes, images: [image] }, controllers: { ha: undefined, manifests } };
     put(site, "traefik.tgz", chart);

@@ -1,9 +1,10 @@
 /** The servers that outlive the shop's machines: SeaweedFS for the backups, and a web server for the image bundles. */
 import { readFileSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 import type { ContainerLab } from "../../../sandbox/container/lab.ts";
 import { CONTAINER_LAB_GATEWAY_ADDRESS } from "../../../sandbox/container/network.ts";
+import { getFileBesideBundle } from "../../runner/needs.ts";
 import { downloadNewestBackup, prepareBackupBlock, startBucket } from "../dead-site/bucket.ts";
 import { packSqliteImage } from "./shop-application.ts";
 
@@ -25,12 +26,9 @@ export interface ShopDepot {
   readonly downloadNewestBackup: () => Promise<string>;
 }
 
-/**
- * Starts the servers, which stop when the lab closes. Traefik's chart and image must be beside the lab's image bundle,
- * as traefik.tgz and traefik-image.tar. Traefik runs on the Node `ingressNode`, if that is set.
- */
+/** Starts the servers, which stop when the lab closes. Traefik runs on the Node `ingressNode`, if that is set. */
 export async function startShopDepot(lab: ContainerLab, ingressNode?: string): Promise<ShopDepot> {
-  const readInput = (name: string) => readFileSync(join(dirname(lab.k0s.images ?? ""), name));
+  const readInput = (name: string) => readFileSync(getFileBesideBundle(name));
   const chart = readInput("traefik.tgz");
   writeFileSync(join(lab.operator.directory, "traefik.tgz"), chart);
   const bundles = new Map([

@@ -7,7 +7,8 @@ import { createSite } from "../cluster-file/site.ts";
 import { NEEDS_REAL_PODS } from "../harness/workload.ts";
 import { type LifeSite, createLifeSite } from "./site.ts";
 
-type DeclareStep = (name: string, run: (site: LifeSite) => Promise<void>) => void;
+/** A step whose needs are not met is skipped, so no later step may depend on it. */
+type DeclareStep = (name: string, run: (site: LifeSite) => Promise<void>, needs?: readonly string[]) => void;
 
 /** Declares a group of tests with machines of its own. A step that needs pods is skipped with the simulator. */
 export function describeLife(
@@ -22,15 +23,21 @@ export function describeLife(
     }, FIRST_BOOT_TIMEOUT_MS);
     afterAll(() => site.lab.close(), FIRST_BOOT_TIMEOUT_MS);
     const next = createTestSequence(stepTimeoutMs);
-    const step: DeclareStep = (name, run) => next(name, () => run(site));
-    const podStep: DeclareStep = (name, run) =>
-      isPrerequisiteMet(NEEDS_REAL_PODS) ? step(name, run) : testNeeding([NEEDS_REAL_PODS], name, () => run(site));
+    const step: DeclareStep = (name, run, needs = []) =>
+      needs.every(isPrerequisiteMet) ? next(name, () => run(site)) : testNeeding(needs, name, () => undefined);
+    const podStep: DeclareStep = (name, run, needs = []) => step(name, run, [NEEDS_REAL_PODS, ...needs]);
     declare(step, podStep);
   });
 }
 
+/** Returns a `describeRealLife` whose groups also have these needs. */
+export const describeRealLifeNeeding =
+  (moreNeeds: readonly string[]) =>
+  (title: string, declare: (step: DeclareStep) => void): void => {
+    const needs = [NEEDS_REAL_PODS, ...moreNeeds];
+    if (needs.every(isPrerequisiteMet)) describeLife(title, declare, 3 * FIRST_BOOT_TIMEOUT_MS);
+    else describe(title, () => declare((name) => testNeeding(needs, name, () => undefined)));
+  };
+
 /** Declares a group in which every step needs a real k0s. Such a step may restart each controller several times. */
-export function describeRealLife(title: string, declare: (step: DeclareStep) => void): void {
-  if (isPrerequisiteMet(NEEDS_REAL_PODS)) describeLife(title, declare, 3 * FIRST_BOOT_TIMEOUT_MS);
-  else describe(title, () => declare((name) => testNeeding([NEEDS_REAL_PODS], name, () => undefined)));
-}
+export const describeRealLife = describeRealLifeNeeding([]);
