@@ -34,15 +34,18 @@ interface InstallLayout {
   readonly document: string;
   /** The serial numbers of the disks. */
   readonly disks: readonly string[];
+  readonly sizeMiB: number;
 }
 
-const single: InstallLayout = { name: "installed", document: INSTALL_DOCUMENT, disks: ["system"] };
+const single: InstallLayout = { name: "installed", document: INSTALL_DOCUMENT, disks: ["system"], sizeMiB: 6144 };
+/** A real k0s needs space for its programs, its images and an upgrade, and the kubelet wants 15 % of it free. */
+const large: InstallLayout = { ...single, name: "large", sizeMiB: 16_384 };
 const pair: InstallLayout = {
   name: "mirrored",
   document: renderInstallDocument("{ disk: { serial: first }, mirror: { serial: second } }"),
   disks: ["first", "second"],
+  sizeMiB: single.sizeMiB,
 };
-const SIZE_MIB = 6144;
 const INSTALL_TIMEOUT_MS = 900_000;
 /** Several installations stay cached, so that two source trees and a run in progress do not evict each other's. */
 const CACHED_INSTALLS_KEPT = 3;
@@ -59,7 +62,7 @@ export interface InstallationWriteLogs {
 export async function getInstallationWriteLogs(image: TestImage): Promise<InstallationWriteLogs> {
   const installDirectory = await ensureInstalled(image, single);
   const log = join(installDirectory, "writes.log");
-  return { log, bystanderLog: join(installDirectory, "bystander.log"), sizeBytes: SIZE_MIB * 1024 * 1024 };
+  return { log, bystanderLog: join(installDirectory, "bystander.log"), sizeBytes: single.sizeMiB * 1024 * 1024 };
 }
 
 /** Returns the path of the cached installed disk, a qcow2 image that must never be written to. */
@@ -96,9 +99,14 @@ async function ensureInstalled(image: TestImage, layout: InstallLayout): Promise
 }
 
 /** Creates an overlay of the installed disk in `directory`, to be used as a VM's boot disk. */
-export async function createSystemDiskOverlay(image: TestImage, directory: string): Promise<VmDiskOptions> {
+export async function createSystemDiskOverlay(
+  image: TestImage,
+  directory: string,
+  size: "small" | "large" = "small",
+): Promise<VmDiskOptions> {
   const path = join(directory, "system.qcow2");
-  await createQcow2Image(path, { backing: await getInstalledBaseDisk(image), backingFormat: "qcow2" });
+  const backing = diskImagePath(await ensureInstalled(image, size === "large" ? large : single), "system");
+  await createQcow2Image(path, { backing, backingFormat: "qcow2" });
   return { serial: "system", path, format: "qcow2", bootIndex: 0 };
 }
 
@@ -118,7 +126,7 @@ export async function createMirroredSystemOverlays(
 }
 
 async function computeCacheKey(image: TestImage, layout: InstallLayout): Promise<string> {
-  const hash = createHash("sha256").update(JSON.stringify([layout.document, SIZE_MIB, DISABLE_ASLR_ARGUMENT]));
+  const hash = createHash("sha256").update(JSON.stringify([layout.document, layout.sizeMiB, DISABLE_ASLR_ARGUMENT]));
   for (const path of [image.iso, join(image.pxe, "boot.ipxe"), join(image.pxe, "initrd")]) {
     for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer);
   }
@@ -127,7 +135,7 @@ async function computeCacheKey(image: TestImage, layout: InstallLayout): Promise
 
 async function install(image: TestImage, layout: InstallLayout, installDirectory: string): Promise<void> {
   const images = layout.disks.map((serial) => diskImagePath(installDirectory, serial));
-  for (const path of images) await createQcow2Image(path, { sizeMiB: SIZE_MIB });
+  for (const path of images) await createQcow2Image(path, { sizeMiB: layout.sizeMiB });
   const disks: readonly VmDiskOptions[] =
     layout === pair
       ? pair.disks.map((serial, at): VmDiskOptions => ({ serial, path: images[at] ?? "", format: "qcow2" }))
