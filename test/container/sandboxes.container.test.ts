@@ -41,6 +41,8 @@ const EXPOSURES: Readonly<Record<string, readonly [score: number, reason: string
   lvm: [4.8, "LVM opens every disk, creates mappings and may load a module"],
   nics: [2.5, "udev accepts requests only from root"],
   "overlay@": [2.9, "runs as root in the machine's network and mount namespaces, to read the addresses"],
+  "pod-pids": [2.9, "writes to the pods' cgroups, which belong to root"],
+  "protect-memory": [2.9, "writes to the system's cgroup, which belongs to root"],
   pods: [9.4, "not sandboxed: runs containerd, which needs the same privileges as under k0s"],
   "volume-restore": [4.7, "restores any owner, mode and attribute from a directory or S3"],
   "release-volumes": [9.4, "not sandboxed: runs containerd, like corium-pods"],
