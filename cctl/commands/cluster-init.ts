@@ -34,11 +34,16 @@ controllers:
     enabled: true
     virtualIP: 192.0.2.100/24 # Choose an unused address in the controllers' subnet.
     # unicastPeers: auto # Use this if the network drops multicast.
+  node:
+    kubelet: # Remove this for the role controller, which runs no pods.
+      reserved: { memory: 1Gi } # Pods are not scheduled into the memory that the system and the control plane need.
 
 # Fields for the role worker.
 workers:
   node:
     labels: { pool: general }
+    kubelet:
+      reserved: { memory: 512Mi }
 
 # Uncomment this to run Kubernetes over a WireGuard mesh. You cannot add it to a running cluster.
 # mesh: { network: 10.9.0.0/24 }
