@@ -16,6 +16,7 @@ type Files = Readonly<Record<string, string>>;
 const SCRIPT = "/usr/lib/corium/repair-k0s-files";
 const CONFLIST = "/etc/cni/net.d/10-kuberouter.conflist";
 const NETWORK = "/var/lib/cni/networks/mynet";
+const CONTENT = "/var/lib/k0s/containerd/io.containerd.content.v1.content";
 const REPLACEABLE = [
   KUBELET_KUBECONFIG_PATH,
   ...KUBELET_DIRECTORIES.map((directory) => `${directory}/pki/kubelet-client.key.tmp`),
@@ -75,8 +76,16 @@ test("releases all pod addresses, and keeps the position of the next one", () =>
   expect(output).toBe("released the pod addresses of the previous boot: 3\n");
 });
 
+test("removes the unfinished parts of images, and keeps the finished ones", () => {
+  const kept = { [`${CONTENT}/blobs/sha256/ab`]: "layer" };
+  const { left, output } = repair({ ...kept, [`${CONTENT}/ingest/cd/data`]: "lay" });
+  expect(left).toEqual(kept);
+  expect(output).toBe(`removed ${CONTENT}/ingest/cd, an unfinished part of an image\n`);
+});
+
 test("changes nothing when k0s restarts while pods run", () => {
-  const files = fill([...REPLACEABLE, `${NETWORK}/10.244.0.2`, `${BUNDLES_DIRECTORY}/pod/config.json`], "");
+  const inUse = [`${NETWORK}/10.244.0.2`, `${CONTENT}/ingest/cd/data`, `${BUNDLES_DIRECTORY}/pod/config.json`];
+  const files = fill([...REPLACEABLE, ...inUse], "");
   expect(repair(files)).toMatchObject({ left: files, output: "" });
 });
 
