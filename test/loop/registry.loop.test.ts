@@ -36,6 +36,8 @@ import {
 
 setDefaultTimeout(120_000);
 
+/** This drop-in changes the code path with which containerd 2 pulls. */
+const SYNC_DROP_IN = `${import.meta.dir}/../../iso/rootfs/etc/k0s/containerd.d/corium-sync.toml`;
 const needs = ["network namespaces", "containerd", "ctr", "docker-registry", "tinyproxy", "openssl", "curl"];
 let site: ProxiedSite;
 let containerd: Bun.Subprocess | undefined;
@@ -119,7 +121,7 @@ function settings(): string {
       ];
   const head = isVersion1
     ? ["version = 2"]
-    : ["version = 3", `imports = ["${site.path(CONTAINERD_REGISTRIES_DROP_IN)}"]`];
+    : ["version = 3", `imports = ["${site.path(CONTAINERD_REGISTRIES_DROP_IN)}", "${SYNC_DROP_IN}"]`];
   return [...head, ...own, table("internal.v1.opt", "", `path = "${site.path("containerd/opt")}"`)].join("\n");
 }
 

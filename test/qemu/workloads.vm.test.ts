@@ -2,7 +2,7 @@
 // needs: Kubernetes, containerd, iptables, ipset, wg
 /**
  * Tests the pods' traffic and data on two nodes with an overlay. containerd, kube-router and kube-proxy are real, and the
- * test does the work of the kubelet. Each test continues from the previous one.
+ * test does the work of the kubelet. The first test has a VM of its own; each later one continues from the previous one.
  */
 import { afterAll, expect, test } from "bun:test";
 import { copyFileSync } from "node:fs";
@@ -19,6 +19,7 @@ import { getTestImage } from "./harness/image.ts";
 import { shareHostPrograms } from "./workloads/host-programs.ts";
 import { LAST_WRITE, runDatabasesOnServedVolumes, runPods, startContainerd } from "./workloads/pods.ts";
 import { CNI_CONFIG, SERVICE, createNodesAndService, startPodNetwork } from "./workloads/services.ts";
+import { UNPACKED_FILE, unpackAndCutPower } from "./workloads/unpack.ts";
 
 const LONG_MS = 1_800_000;
 const WAIT = { limitMs: 600_000, everyMs: 3000 };
@@ -54,8 +55,9 @@ wireguard:
   return prepareVmClusterMember(image, operator.directory, options);
 }
 
-const nodes = [await prepareNode(11, 12), await prepareNode(12, 11)] as const;
-const [n11, n12] = nodes;
+let nodes: readonly VmClusterMember[] = [];
+let n11: VmClusterMember;
+let n12: VmClusterMember;
 let cluster: KubernetesTestCluster | undefined;
 afterAll(async () => {
   await Promise.all([...nodes.map((node) => node.stop()), cluster?.stop()]);
@@ -87,17 +89,39 @@ async function captureRequests(
   return { responses: output.split("\n"), all, clear: all.filter(isClear) };
 }
 
-/** Reads what a database wrote from a copy of its disk, after replaying the journal. */
-async function readOrders(node: VmClusterMember, serial: string): Promise<string> {
+/** Reads a file from a copy of a disk, after replaying the journal. */
+async function readFromDisk(disk: string, path: string): Promise<string> {
   const copy = join(operator.directory, "copy");
-  copyFileSync(node.vm().diskPath(serial), copy);
+  copyFileSync(disk, copy);
   await runHostTool(["e2fsck", "-p", "-E", "journal_only", copy]);
-  return (await runHostTool(["debugfs", "-R", "cat orders", copy])).trim();
+  return (await runHostTool(["debugfs", "-R", `cat ${path}`, copy])).trim();
 }
+
+const readOrders = (node: VmClusterMember, serial: string): Promise<string> =>
+  readFromDisk(node.vm().diskPath(serial), "orders");
+
+testNeeding(
+  ["containerd 2"],
+  "a pulled and an imported image survive a power loss, and each needs its own setting for that",
+  async () => {
+    const disks = await unpackAndCutPower(image, operator.directory, [
+      { source: "pull", without: "image_pull_with_sync_fs" },
+      { source: "import", without: "sync_fs" },
+      { source: "pull" },
+      { source: "import" },
+    ]);
+    const contents: string[] = [];
+    for (const disk of disks) contents.push(await readFromDisk(disk, UNPACKED_FILE.path));
+    expect(contents).toEqual(["", "", UNPACKED_FILE.content, UNPACKED_FILE.content]);
+  },
+  LONG_MS,
+);
 
 test(
   "two nodes come into service on an overlay",
   async () => {
+    [n11, n12] = [await prepareNode(11, 12), await prepareNode(12, 11)];
+    nodes = [n11, n12];
     await Promise.all(
       nodes.map(async (node) => {
         await node.start();

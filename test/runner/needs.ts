@@ -25,6 +25,9 @@ export const findCgroup2Mount = (): string | undefined =>
 /** The S3 server that `./dev test` installs if it can. */
 export const seaweedFsProgram = join(repository, "out/s3/bin/weed");
 
+/** The containerd of k0s's version, which `./dev test` builds if it can. */
+export const k0sContainerdProgram = join(repository, "out/containerd/containerd");
+
 const PATH = `${pathWithKubernetesTools}:/usr/sbin:/sbin`;
 
 const BESIDE_BUNDLE = " beside the image bundle";
@@ -61,6 +64,7 @@ const customChecks: Readonly<Record<string, () => boolean>> = {
   },
   "Node 20": () => existsSync(join(nodeJsBinDirectory, "node")),
   "S3 server": () => existsSync(seaweedFsProgram),
+  "containerd 2": () => existsSync(k0sContainerdProgram),
   "cgroup v2": () => findCgroup2Mount() !== undefined,
   "/dev/fuse": () => existsSync("/dev/fuse"),
   /** For container and VM tests. The runner sets this variable to the k0s that it has chosen. */
