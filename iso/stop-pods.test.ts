@@ -3,6 +3,8 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { nodePaths } from "../lib/core/paths.ts";
+import { type LayerRecord, layerRecordPath } from "../provision/images/damaged-layers.ts";
 import { GRACE_LIMIT_SECONDS, MIN_WORKLOAD_LIMIT_SECONDS, UNMOUNT_LIMIT_SECONDS } from "../k0s/pods/model.ts";
 import { testNeeding } from "../test/runner/needs.ts";
 
@@ -58,13 +60,20 @@ async function runStopPods(
   return { out, killed: readFileSync(kill, "utf8"), isAlive };
 }
 
-/** Runs the script on a node that has a container, and returns what the fake containerd and corium recorded. */
-async function runWithContainer(systemState: string, ...args: readonly string[]): Promise<string> {
+const runWithContainer = (systemState: string, ...args: readonly string[]): Promise<string> =>
+  runWithFile(["run/k0s/containerd/io.containerd.runtime.v2.task/k8s.io/c1/init.pid", ""], systemState, args);
+
+/** Runs the script on a node that has this file, and returns what the fake containerd and corium recorded. */
+async function runWithFile(
+  [path, content]: readonly [string, string],
+  systemState: string,
+  args: readonly string[] = [],
+): Promise<string> {
   const root = mkdtempSync(join(tmpdir(), "corium-pods-"));
   directories.push(root);
   const [bin, log] = [join(root, "var/lib/k0s/bin"), join(root, "log")];
-  for (const directory of [bin, join(root, "run/k0s/containerd/io.containerd.runtime.v2.task/k8s.io/c1")])
-    mkdirSync(directory, { recursive: true });
+  mkdirSync(bin, { recursive: true });
+  await Bun.write(join(root, path), content);
   writeFileSync(log, "");
   const programs = {
     systemctl: `echo ${systemState}`,
@@ -81,6 +90,13 @@ async function runWithContainer(systemState: string, ...args: readonly string[])
 describe("stop-pods", () => {
   test("runs containerd at shutdown for as long as it takes to stop the containers", async () => {
     expect(await runWithContainer("stopping")).toBe("containerd starts\ncorium stop-containers\ncontainerd stops\n");
+  });
+
+  test("without containers, runs containerd at shutdown only if a layer is damaged", async () => {
+    const runWithRecord = (record: LayerRecord): Promise<string> =>
+      runWithFile([layerRecordPath(nodePaths()), JSON.stringify(record)], "stopping");
+    expect(await runWithRecord({ pause: "damaged" })).toContain("corium stop-containers\n");
+    expect(await runWithRecord({ pause: "intact" })).toBe("");
   });
 
   test("leaves containerd running after it has released the volumes", async () => {

@@ -1,4 +1,4 @@
-/** Encodes and decodes the Protocol Buffers wire format, as far as the few CRI messages in cri.ts need it. */
+/** Encodes and decodes the Protocol Buffers wire format, as far as the few calls to containerd need it. */
 
 /** A field's number and its value. A number must be a non-negative integer. */
 export type ProtobufField = readonly [number: number, value: number | string | Uint8Array];
@@ -22,6 +22,7 @@ export const encodeMessage = (...fields: readonly ProtobufField[]): Uint8Array =
 export interface ProtobufMessage {
   readonly number: (field: number) => number;
   readonly text: (field: number) => string;
+  readonly texts: (field: number) => readonly string[];
   readonly message: (field: number) => ProtobufMessage;
   readonly messages: (field: number) => readonly ProtobufMessage[];
   readonly textMap: (field: number) => ReadonlyMap<string, string>;
@@ -36,6 +37,7 @@ export function decodeMessage(bytes: Uint8Array): ProtobufMessage {
   return {
     number: (field) => Number(fields.findLast(([number]) => number === field)?.[1] ?? 0),
     text: (field) => Buffer.from(last(field)).toString(),
+    texts: (field) => chunks(field).map((chunk) => Buffer.from(chunk).toString()),
     message: (field) => decodeMessage(last(field)),
     messages,
     textMap: (field) => new Map(messages(field).map((entry) => [entry.text(1), entry.text(2)])),

@@ -85,7 +85,9 @@ async function run(action: typeof stopContainers, { containers, mounts, hanging 
       response.addTrailers(
         body === undefined ? { "grpc-status": "2", "grpc-message": "no shim" } : { "grpc-status": "0" },
       );
-      response.end(Buffer.concat([Buffer.alloc(5), body ?? Buffer.alloc(0)]));
+      const prefix = Buffer.alloc(5);
+      prefix.writeUInt32BE(body?.length ?? 0, 1);
+      response.end(Buffer.concat([prefix, body ?? Buffer.alloc(0)]));
     });
   });
   const directory = mkdtempSync(join(tmpdir(), "corium-cri-"));

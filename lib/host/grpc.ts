@@ -1,4 +1,4 @@
-/** Makes unary gRPC calls on a Unix socket. The caller encodes and decodes the messages. */
+/** Makes gRPC calls on containerd's Unix socket. The caller encodes and decodes the messages. */
 import { connect, type IncomingHttpHeaders } from "node:http2";
 import { createConnection } from "node:net";
 import { type AppError, fail } from "../core/app-error.ts";
@@ -7,6 +7,17 @@ import { type Result, ok } from "../core/result.ts";
 
 /** Each message is preceded by a compression flag and its length. */
 const PREFIX_BYTES = 5;
+
+/** Joins the messages of a streamed response. Decoded as one message, they have all elements of a repeated field. */
+function joinMessages(body: Buffer): Uint8Array {
+  const messages: Uint8Array[] = [];
+  for (let at = 0; at + PREFIX_BYTES <= body.length;) {
+    const end = at + PREFIX_BYTES + body.readUInt32BE(at + 1);
+    messages.push(body.subarray(at + PREFIX_BYTES, end));
+    at = end;
+  }
+  return Buffer.concat(messages);
+}
 
 export const createGrpcClient =
   (socketPath: string): GrpcClient =>
@@ -27,6 +38,8 @@ export const createGrpcClient =
         ":path": `/${method}`,
         "content-type": "application/grpc",
         te: "trailers",
+        // containerd's own API needs the namespace that CRI implies.
+        "containerd-namespace": "k8s.io",
       });
       const chunks: Uint8Array[] = [];
       // A server that fails before it sends a message puts the status into the headers instead of the trailers.
@@ -38,7 +51,7 @@ export const createGrpcClient =
       stream.on("close", () =>
         finish(
           headers["grpc-status"] === "0"
-            ? ok(Buffer.concat(chunks).subarray(PREFIX_BYTES))
+            ? ok(joinMessages(Buffer.concat(chunks)))
             : fail("grpc", `${method} failed: ${String(headers["grpc-message"] ?? "the connection was closed")}`),
         ),
       );

@@ -64,6 +64,7 @@ test.each([
     emit: (line) => logged.push(line),
     parse: () => ({ findings: [] }),
     inventory: async () => fail("ENOSYS", "no disks"),
+    containerd: async () => fail("refused", "connection refused"),
     identities: async () => new Map(),
     config: {
       watchPaths: () => ({ close: () => undefined }),

@@ -18,6 +18,7 @@ import { watchPaths } from "../../lib/host/watch.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { createLastValueCache } from "../../lib/core/memoize.ts";
 import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
+import type { GrpcClient } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { version } from "../../lib/core/version.ts";
 import { createBootstrapControl } from "../node/bootstrap-control.ts";
@@ -74,8 +75,12 @@ export function createDaemonServices(start: DaemonStart) {
   const bootloader =
     isNode && boot?.partUuids !== undefined ? createBootloaderService({ ...gate, boot, emit }) : undefined;
   const identities = createDiskIdentityReader(host);
+  // HTTP/2 is loaded on first use, so that it takes no memory on a node without containerd.
+  const containerd: GrpcClient = async (...call) =>
+    (await import("../../lib/host/grpc.ts")).createGrpcClient(CONTAINERD_SOCKET_PATH)(...call);
   const watches = createDaemonWatches({
     ...gate,
+    containerd,
     emit,
     inventory: inventoryOf,
     identities,
@@ -100,9 +105,7 @@ export function createDaemonServices(start: DaemonStart) {
         host,
         state,
         document: () => withPausedBackups(readKnown()),
-        // HTTP/2 is loaded on first use, so that it takes no memory in an idle daemon.
-        containerd: async (...call) =>
-          (await import("../../lib/host/grpc.ts")).createGrpcClient(CONTAINERD_SOCKET_PATH)(...call),
+        containerd,
         onFreed: watches.space.wake,
       })
     : undefined;

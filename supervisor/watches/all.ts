@@ -3,8 +3,11 @@ import type { HealthSource } from "../node/check-watch.ts";
 import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
 import { createGrantStore } from "../../k0s/access/grant-store.ts";
+import { createSnapshotStore } from "../../k0s/pods/snapshots.ts";
 import { listManifestStacks } from "../../k0s/volumes/render.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
+import type { GrpcClient } from "../../lib/core/ports.ts";
+import { layerRecordPath } from "../../provision/images/damaged-layers.ts";
 import { type UnlockRecordWatchDependencies, createUnlockRecordWatcher } from "../encryption/record-watch.ts";
 import { readRehearsalRecord } from "../../state/restored.ts";
 import { createDnsWatcher } from "../network/dns-watch.ts";
@@ -38,6 +41,7 @@ import { createImageBundleOrderReconciler } from "./image-order-watch.ts";
 import { createKubeconfigWatcher } from "./kubeconfig-watch.ts";
 import { createLabelsWatcher } from "./labels-watch.ts";
 import { createLateDiskWatcher } from "./late-disk-watch.ts";
+import { createLayerWatcher } from "./layer-watch.ts";
 import { createManifestStackReconciler } from "./manifest-watch.ts";
 import { createNodeMembershipWatcher } from "./membership-watch.ts";
 import { createSystemMirrorWatcher } from "./mirror-watch.ts";
@@ -68,6 +72,7 @@ type DaemonDependencies = CniHandoverWatchDependencies &
   DiskAddDependencies &
   DiskReplaceDependencies & {
     readonly paths: NodePaths;
+    readonly containerd: GrpcClient;
     /** Present only on a node that was installed with `install.encrypt`. */
     readonly encryption?: UnlockRecordWatchDependencies["encryption"] | undefined;
     readonly bootloader?: Watcher | undefined;
@@ -200,6 +205,13 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     }),
     handover: createCniHandoverReconciler(daemon),
     imageOrder: createImageBundleOrderReconciler({ host, emit }),
+    layers: createLayerWatcher({
+      host,
+      state,
+      emit,
+      store: createSnapshotStore(daemon.containerd, host.random),
+      recordPath: layerRecordPath(paths),
+    }),
     membership: createNodeMembershipWatcher({
       ...ports("membership.json"),
       node,
