@@ -9,7 +9,7 @@ import { createLayerWatcher } from "./layer-watch.ts";
 
 const recordPath = "/var/lib/corium/layers.json";
 const [BASE, APP] = [{ "bin/sh": "a shell" }, { shop: "the shop" }];
-const REPAIRED = "info: image shop:1 has damaged files; it is unpacked again when its next container starts";
+const REPAIRED = "info: a layer of shop:1 has damaged files; it is unpacked again when the next container starts";
 
 function createNode() {
   const [host, state] = [fakeHost(), createInMemoryState()];
@@ -65,7 +65,7 @@ test.each(["running", "created", "unknown", "ready", "unlisted"] as const)(
     const watch = boot();
     await watch.round();
     await watch.round();
-    expect(events()).toEqual([expect.stringMatching(/^warning: image shop:1 .* run `cctl reboot NODE`$/)]);
+    expect(events()).toEqual([expect.stringMatching(/^warning: a layer of shop:1 .* run `cctl reboot NODE`$/)]);
     expect(snapshots()).toEqual([base.snapshot, app.snapshot, "shop"]);
     containerd.containers.set("shop", "exited");
     await watch.round();
@@ -137,6 +137,13 @@ test.each([
   containerd.failing.clear();
   await watch.round();
   expect(snapshots()).toEqual([]);
+});
+
+test("reports nothing about a layer that is removed during its check", async () => {
+  const { containerd, boot, events } = createDamagedNode();
+  const findDirectory = async (layer: string) => (containerd.snapshots.delete(layer), ok("/var/gone"));
+  await boot({ ...containerd.store, findDirectory }).round();
+  expect(events()).toEqual([]);
 });
 
 test("checks the layers of an interrupted pull once the pull has been repeated", async () => {

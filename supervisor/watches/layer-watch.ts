@@ -41,10 +41,15 @@ export function createLayerWatcher(ports: LayerWatchDependencies): Watcher {
     return result.ok ? result : fail("missing", result.error.message);
   }
 
+  async function isPresent(id: string): Promise<boolean> {
+    const snapshots = await store.list();
+    return snapshots.ok && snapshots.value.some((snapshot) => snapshot.id === id);
+  }
+
   async function repair({ id }: Snapshot, images: readonly StoredImage[]): Promise<void> {
     const names = new Set(images.map(({ name }) => name).filter((name) => !name.startsWith("sha256:")));
     const tags = [...names].filter((name) => !name.includes("@"));
-    const subject = `image ${formatNameList(tags.length > 0 ? tags : [...names], NAMED_IN_EVENT)} has damaged files`;
+    const subject = `a layer of ${formatNameList(tags.length > 0 ? tags : [...names], NAMED_IN_EVENT)} has damaged files`;
     function report(severity: "info" | "warning", outcome: string): void {
       const message = `${subject}${outcome}`;
       if (!reported.has(message)) recordWatcherEvents(ports, { kind: "images", severity, message });
@@ -53,7 +58,7 @@ export function createLayerWatcher(ports: LayerWatchDependencies): Watcher {
     const removed = await removeDamagedLayer(host.files, store, id, "running");
     if (removed.ok) {
       pending?.delete(id);
-      report("info", "; it is unpacked again when its next container starts");
+      report("info", "; it is unpacked again when the next container starts");
     } else if (removed.error.code === "missing") {
       pending?.delete(id);
       report("warning", `, and ${removed.error.message}; stop its pods, run \`cctl disk free NODE\` and pull it again`);
@@ -84,6 +89,8 @@ export function createLayerWatcher(ports: LayerWatchDependencies): Watcher {
       if (users.length === 0) continue;
       if (record[id] === undefined) {
         const damaged = await check(layer, users);
+        // The layer may have been removed meanwhile, with a damaged one below it or by the kubelet.
+        if ((!damaged.ok || damaged.value) && !(await isPresent(id))) continue;
         if (!damaged.ok) {
           emit(`failed to check layer ${name}: ${damaged.error.message}`);
           if (damaged.error.code === "missing") pending.delete(id);
