@@ -66,7 +66,7 @@ export async function removeDamagedLayer(
   for (const digest of new Set(affected.flatMap(({ layers }) => layers.map((layer) => layer.digest))))
     if (!(await isArchiveIntact(files, digest)))
       return fail("missing", `the node has no intact copy of layer ${digest}`);
-  // Reading the archives takes time, in which the kubelet may have started a container.
+  // Reading the archives takes time, in which the kubelet may have created more containers.
   const removable = await listRemovable();
   if (!removable.ok) return removable;
   // Each way can fail where the other succeeds: the garbage collector keeps what an interrupted pull has leased.

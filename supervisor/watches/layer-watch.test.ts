@@ -73,15 +73,18 @@ test.each(["running", "created", "unknown", "ready", "unlisted"] as const)(
   },
 );
 
-test("keeps the files of a container that starts while the archives are verified", async () => {
+test.each([
+  ["running", 3],
+  ["exited", 0],
+] as const)("a container that appears during the verification and is %s leaves %d snapshots", async (state, count) => {
   const { host, containerd, app, snapshots } = createDamagedNode();
   host.put(recordPath, JSON.stringify({ [`${app.snapshot}@2.0`]: "damaged" }));
   const readChunks = (path: string) => {
-    containerd.addContainer("shop", app.snapshot, "running");
+    containerd.addContainer("shop", app.snapshot, state);
     return host.files.readChunks(path);
   };
   await removeRecordedLayers({ ...host.files, readChunks }, containerd.store, recordPath, () => undefined);
-  expect(snapshots()).toContainValues([app.snapshot, "shop"]);
+  expect(snapshots()).toHaveLength(count);
 });
 
 test.each([
