@@ -55,6 +55,7 @@ import { createRestoredWorkloadWatcher } from "../restore/workload-watch.ts";
 import { createRestoreFenceWatcher } from "../restore/fence-watch.ts";
 import { createUpgradeLockGrantWatcher } from "../upgrade/auto/grant-watch.ts";
 import { createRollbackNetworkWatcher } from "../upgrade/network-blame.ts";
+import { createStoppedPodWatcher } from "../pressure/stopped-pod-watch.ts";
 import { createSpaceWatcher } from "../space/watch.ts";
 import { createDiskWriteWatcher } from "../space/write-watch.ts";
 import { createMissingVolumeWatcher } from "../volumes/missing-watch.ts";
@@ -118,6 +119,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   const etcd = createEtcdWatcher({ ...ports("etcd.json"), hasEtcd: () => datastoreType() === "etcd" });
   const datastore = createDatastoreWatcher({ ...ports("datastore.json"), type: datastoreType, etcd: etcd.health });
   const space = createSpaceWatcher({ ...ports("space.json"), document: inServiceDocument });
+  const stoppedPods = createStoppedPodWatcher(ports("stopped-pods.cursor"));
   const addons = createAddonWatcher({ ...ports("addons.json"), isController });
   /** A rehearsal cuts the node off from the network on purpose. */
   const connectedDocument = () => (readRehearsalRecord(state.meta) ? undefined : inServiceDocument());
@@ -187,6 +189,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       document: connectedDocument,
     }),
     pids: createPidWatcher(ports("pids.json")),
+    stoppedPods,
     clock: createClockWatcher(ports("clock.json")),
     rollbackNetwork: createRollbackNetworkWatcher({ host, state, paths, emit }),
     ethernet: createEthernetWatcher({ host, state, emit }),
@@ -215,7 +218,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     membership: createNodeMembershipWatcher({
       ...ports("membership.json"),
       node,
-      onPressure: space.reportPressure,
+      onPressure: (conditions) => [space, stoppedPods].forEach((each) => each.reportPressure(conditions)),
       onNoResponse: network.controllerReach.wake,
     }),
     labels: createLabelsWatcher({ host, state, emit, document: inServiceDocument }),
