@@ -27,7 +27,7 @@ function run(script: string, files: Record<string, string>) {
     env: { PATH: `${root}/bin:/usr/bin:/bin`, CORIUM_ROOT: root },
   });
   const readLimit = (cgroup: string) => readFileSync(join(root, PODS, cgroup, "pids.max"), "utf8").trim();
-  return { exitCode, output: `${stdout}${stderr}`, readLimit };
+  return { exitCode, output: stdout.toString() + stderr.toString(), readLimit };
 }
 
 function limitPids(limits: Record<string, string>, files: Record<string, string> = {}) {

@@ -59,6 +59,7 @@ export function createOciLayout() {
   return {
     files,
     pathOf,
+    addBlob,
     addJson,
     addIndex: (...manifests: SampleDescriptor[]) => addJson("index", { schemaVersion: 2, manifests }),
     addImage: (platformName: string) => {
