@@ -19,7 +19,8 @@ const kubelet = (text: string) => ({
   MESSAGE: `time="2027-01-04 22:26:25" level=info msg=${JSON.stringify(`I0104 22:26:25.798984    1097 eviction_manager.go:189] ${text}`)} component=kubelet stream=stderr`,
 });
 const MUST_EVICT = kubelet('"Eviction manager: must evict pod(s) to reclaim" resourceName="memory"');
-const evicted = (pod: string) => kubelet(`"Eviction manager: pod is evicted successfully" pod="${pod}"`);
+const evicted = (...pods: string[]) =>
+  kubelet(`"Eviction manager: pods evicted, waiting for pod to be cleaned up" pods=${JSON.stringify(pods)}`);
 
 function createNode() {
   const journal: { MESSAGE: string }[] = [];
@@ -86,13 +87,16 @@ test("names a pod that is denied a process, even if the journal gets the line la
 
 test("names evicted pods while the kubelet reports pressure, and does not believe a line that quotes one", async () => {
   const node = createNode();
-  const quoted = kubelet('"Probe failed" output="Eviction manager: pod is evicted successfully pod=\\"a/b\\""');
-  node.journal.push(MUST_EVICT, evicted("default/hog"), evicted("shop/cache"), quoted);
+  const quoted = kubelet(
+    '"Probe failed" output="Eviction manager: pods evicted, waiting for pod to be cleaned up pods=[a/b]"',
+  );
+  node.journal.push(MUST_EVICT, evicted("default/hog"), evicted("shop/cache", "shop/log"), quoted);
   node.watch.reportPressure(["MemoryPressure"]);
   await node.watch.round();
   expect(node.events()).toEqual([
     "the kubelet evicted pod default/hog because the node was low on memory",
     "the kubelet evicted pod shop/cache",
+    "the kubelet evicted pod shop/log",
   ]);
 });
 
