@@ -24,6 +24,8 @@ test.each([
   ["a.test.ts", "", { kind: "fast", needs: [], isMixed: false }],
   ["a.test.ts", "// needs: root, mdadm\n", { kind: "system", needs: ["root", "mdadm"], isMixed: false }],
   ["a.test.ts", '  testNeeding(\n["age", "wg"], "x")', { kind: "system", needs: ["age", "wg"], isMixed: true }],
+  ["a.vm.test.ts", "", { needsImage: true, isVmCluster: false }],
+  ["a.vm.test.ts", "// needs: a real k0s to run pods\n", { needsImage: false, isVmCluster: true }],
   ["test/crash/a.test.ts", "", { kind: "system", needs: [], isMixed: false }],
   ["test/s3/a.test.ts", 'testNeeding(["age"])', { kind: "system", needs: ["S3 server", "age"], isMixed: false }],
 ])("finds what %s needs in %j", (path, text, expected) => expect(parseTestFile(path, text)).toMatchObject(expected));

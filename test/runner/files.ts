@@ -21,7 +21,7 @@ export interface TestFile {
   readonly part?: "fast" | "system";
   /**
    * True if the file needs the shared test image and its installed disk. The harness's own tests use a small guest
-   * instead.
+   * instead, and a test of a real k0s builds its own image.
    */
   readonly needsImage: boolean;
   /** A cluster of virtual machines needs the whole host, because starved members lose their elections. */
@@ -78,14 +78,16 @@ export function parseTestFile(path: string, text: string): TestFile {
   const budgetSeconds = Number(/budget: (\d+) s/.exec(head)?.[1] ?? DEFAULT_BUDGET_SECONDS[kind]);
   if (budgetSeconds > MAX_BUDGET_SECONDS)
     throw new Error(`${path} has a budget of ${budgetSeconds} s, but the limit is ${MAX_BUDGET_SECONDS} s; split it`);
+  const hasRealK0s = fileNeeds.includes("a real k0s to run pods");
   return {
     path,
     kind,
     budgetSeconds,
     needs: [...new Set([...(CLASS_NEEDS[kind] ?? directoryNeeds ?? []), ...fileNeeds, ...caseNeeds])],
     isMixed: hasFastCases && caseNeeds.length > 0,
-    needsImage: kind === "vm" && path !== MAIN_JOB_TEST_PATH && !path.startsWith("test/qemu/harness/"),
-    isVmCluster: kind === "vm" && (text.includes("harness/cluster.ts") || path.endsWith("-cluster.vm.test.ts")),
+    needsImage: kind === "vm" && path !== MAIN_JOB_TEST_PATH && !path.startsWith("test/qemu/harness/") && !hasRealK0s,
+    isVmCluster:
+      kind === "vm" && (hasRealK0s || text.includes("harness/cluster.ts") || path.endsWith("-cluster.vm.test.ts")),
   };
 }
 
