@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { streamFromChunks } from "./stream.ts";
 import { readTar } from "./tar-stream.ts";
-import { parseTarHeader } from "./tar.ts";
+import { parsePaxRecords, parseTarHeader } from "./tar.ts";
 
 function runInTemporaryDirectory(prepare: (directory: string) => void, script: string): Buffer {
   const directory = mkdtempSync(join(tmpdir(), "corium-tar-"));
@@ -30,6 +30,15 @@ test.each([
   );
   expect(await Array.fromAsync(readTar(streamFromChunks(archive)))).toMatchObject([{ name, linkName, type: "2" }]);
 });
+
+test.each([
+  ["13 path=é\nb\n", { name: "é\nb" }],
+  ["23 comment=\n9 path=a\nb\n10 size=7\n", { sizeBytes: 7 }],
+  ["0 path=a\n", {}],
+  ["x", {}],
+])("reads the pax records %j by their lengths", (records, fields) =>
+  expect(parsePaxRecords(Buffer.from(records))).toEqual(fields),
+);
 
 test("reads the binary size that GNU tar writes for a file of 8 GiB or more", () => {
   const sizeBytes = 9 * 1024 ** 3;

@@ -57,9 +57,12 @@ export async function* readTar(source: ByteStream): AsyncIterable<TarEntryWithOf
           throw invalidTarError(
             `the extended tar header at byte ${offset} is ${header.sizeBytes} bytes long, and the limit is ${MAX_EXTENSION_BYTES}`,
           );
-        const text = Buffer.from(await reader.read(header.sizeBytes)).toString();
+        const bytes = Buffer.from(await reader.read(header.sizeBytes));
         const field = header.type === LONG_NAME ? "name" : "linkName";
-        Object.assign(extension, header.type === PAX ? parsePaxRecords(text) : { [field]: text.replace(/\0+$/, "") });
+        Object.assign(
+          extension,
+          header.type === PAX ? parsePaxRecords(bytes) : { [field]: bytes.toString().replace(/\0+$/, "") },
+        );
       } else {
         extension = {};
         yield { ...header, offset, content: streamUpTo(offset + header.sizeBytes) };

@@ -109,11 +109,16 @@ export function parseTarHeader(bytes: Uint8Array): TarHeader | undefined {
   };
 }
 
-/** Returns the fields that the records of a pax header override. */
-export function parsePaxRecords(records: string): Partial<TarHeader> {
-  const name = /(?:^|\n)\d+ path=([^\n]*)\n/.exec(records)?.[1];
-  const size = /(?:^|\n)\d+ size=(\d+)\n/.exec(records)?.[1];
-  const linkName = /(?:^|\n)\d+ linkpath=([^\n]*)\n/.exec(records)?.[1];
+/** Returns the fields that the records of a pax header override. A record's length ends it, because values can contain newlines. */
+export function parsePaxRecords(records: Buffer): Partial<TarHeader> {
+  const fields = new Map<string, string>();
+  for (let at = 0, length = 1; length > 0 && at < records.length; at += length) {
+    length = Number.parseInt(records.toString("latin1", at, at + 20), 10);
+    const [, key = "", value = ""] = /^\d+ ([^=]+)=(.*)\n$/s.exec(records.toString("utf8", at, at + length)) ?? [];
+    fields.set(key, value);
+  }
+  const [name, linkName] = [fields.get("path"), fields.get("linkpath")];
+  const size = /^\d+$/.exec(fields.get("size") ?? "")?.[0];
   return {
     ...(name !== undefined && { name }),
     ...(linkName !== undefined && { linkName }),
