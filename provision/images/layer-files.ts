@@ -6,7 +6,7 @@ import type { SnapshotStore } from "../../k0s/pods/snapshots.ts";
 import { collectStream } from "../../lib/archive/stream.ts";
 import { type TarEntry, readTar } from "../../lib/archive/tar-stream.ts";
 import { TAR_TYPE_DIRECTORY, TAR_TYPE_FILE, TAR_TYPE_SYMLINK } from "../../lib/archive/tar.ts";
-import type { AppError } from "../../lib/core/app-error.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type ByteStream, streamErrorToResult, unwrapOrThrowStreamError } from "../../lib/core/byte-stream.ts";
 import type { Files } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -79,6 +79,9 @@ export async function isArchiveIntact(files: Files, digest: string): Promise<boo
   return (await digestStream(files.readChunks(contentStorePath(digest))).catch(streamErrorToResult)) === digest;
 }
 
+const isBelowAny = (parents: ReadonlySet<string>, name: string): boolean =>
+  name !== "/" && (parents.has(posix.dirname(name)) || isBelowAny(parents, posix.dirname(name)));
+
 /** Returns true if a file of the layer's archive is missing from `directory`, or has other content there. */
 export async function isLayerDamaged(
   files: Files,
@@ -87,8 +90,10 @@ export async function isLayerDamaged(
 ): Promise<Result<boolean, AppError>> {
   const path = contentStorePath(digest);
   const [damaged, symlinks] = [new Set<string>(), new Set<string>()];
-  const isBelowSymlink = (name: string): boolean =>
-    name !== "/" && (symlinks.has(posix.dirname(name)) || isBelowSymlink(posix.dirname(name)));
+  /** The directories so far, and those that a later entry has replaced together with their files. */
+  const [directories, replaced] = [new Set<string>(), new Set<string>()];
+  /** The base names of the files that are written through a symbolic link, and so may overwrite another entry. */
+  const aliasedNames = new Set<string>();
   try {
     const compression = detectCompression(
       await collectStream(files.readChunks(path, { offset: 0, sizeBytes: MAGIC_BYTES })),
@@ -99,15 +104,19 @@ export async function isLayerDamaged(
       // A later entry replaces an earlier one of the same name.
       damaged.delete(name);
       if (entry.type === TAR_TYPE_SYMLINK) symlinks.add(name);
-      if (RENAMED_ENTRY.test(name) || isBelowSymlink(name)) continue;
+      else if (entry.type === TAR_TYPE_FILE && isBelowAny(symlinks, name)) aliasedNames.add(posix.basename(name));
+      if (entry.type !== TAR_TYPE_DIRECTORY && directories.delete(name)) replaced.add(name);
+      if (entry.type === TAR_TYPE_DIRECTORY) directories.add(name);
+      if (RENAMED_ENTRY.test(name) || isBelowAny(symlinks, name)) continue;
       if (await isEntryDamaged(files, entry, directory, name)) damaged.add(name);
     }
   } catch (thrown) {
     const failure = streamErrorToResult(thrown);
     // containerd accepts an archive without an end marker, so the entries before a tar error still count.
     if (failure.error.code !== "tar") return failure;
+    if (!(await isArchiveIntact(files, digest))) return fail("missing", `its archive ${digest} is corrupt`);
   }
-  return ok(damaged.size > 0);
+  return ok([...damaged].some((name) => !isBelowAny(replaced, name) && !aliasedNames.has(posix.basename(name))));
 }
 
 async function isEntryDamaged(files: Files, entry: TarEntry, directory: string, name: string): Promise<boolean> {
@@ -117,7 +126,8 @@ async function isEntryDamaged(files: Files, entry: TarEntry, directory: string, 
   const stat = unwrapOrThrowStreamError(await files.stat(path, { noFollow: true }));
   if (stat === null) return true;
   if (type !== TAR_TYPE_FILE || stat.kind !== "file") return false;
-  if (stat.sizeBytes !== sizeBytes) return true;
+  // A power loss makes no file longer, but a sparse file is longer than its entry.
+  if (stat.sizeBytes !== sizeBytes) return stat.sizeBytes < sizeBytes;
   // The image's symbolic links must not lead this process to the node's own files.
   const [root, real] = [await files.realpath(directory), await files.realpath(path)];
   if (unwrapOrThrowStreamError(real) !== `${unwrapOrThrowStreamError(root)}${name}`) return false;

@@ -1,5 +1,5 @@
 /**
- * Checks each unpacked layer once, at the first boot after it was unpacked, and has a damaged one unpacked again.
+ * Checks each unpacked layer once, when the daemon next starts, and has a damaged one unpacked again.
  * Earlier releases did not flush layers, and some disks ignore a flush.
  */
 import { CONTAINERD_SOCKET_PATH } from "../../k0s/pods/cri.ts";
