@@ -119,8 +119,11 @@ test("a kernel that does not measure stalls gets the full protection", () => {
   expect(protectMemory({ stat: { anon: 200, file_mapped: 400 }, stallPercent: "unknown" })).toEqual([696]);
 });
 
-test.each(["k0scontroller", "k0sworker"])("%s starts both protections, and is killed after any pod", (unit) => {
-  const dropIn = readFileSync(join(lib, `systemd/system/${unit}.service.d/50-corium.conf`), "utf8");
-  expect(dropIn).toContain("\nWants=corium-protect-memory.service corium-pod-pids.path\n");
-  expect(dropIn).toContain("\nOOMScoreAdjust=-999\n");
-});
+test.each(["k0scontroller", "k0sworker"])(
+  "%s starts both protections, and has a lower OOM score than any pod",
+  (unit) => {
+    const dropIn = readFileSync(join(lib, `systemd/system/${unit}.service.d/50-corium.conf`), "utf8");
+    expect(dropIn).toContain("\nWants=corium-protect-memory.service corium-pod-pids.path\n");
+    expect(dropIn).toContain("\nOOMScoreAdjust=-999\n");
+  },
+);

@@ -36,7 +36,7 @@ controllers:
     # unicastPeers: auto # Use this if the network drops multicast.
   node:
     kubelet: # Remove this for the role controller, which runs no pods.
-      reserved: { memory: 1Gi } # Pods are not scheduled into the memory that the system and the control plane need.
+      reserved: { memory: 1Gi } # Pods cannot use this memory, which the system and the control plane need.
 
 # Fields for the role worker.
 workers:
