@@ -26,8 +26,8 @@ export function createStoppedPodWatcher(watch: WatcherDependencies): StoppedPodW
 
   /** Both counters include the pods that are gone. */
   async function countKillsAndDenials(): Promise<number> {
-    const memory = await readTrimmedFile(host, `${PODS_CGROUP}/memory.events`);
-    const pids = await readTrimmedFile(host, `${PODS_CGROUP}/pids.events`);
+    const memory = (await readTrimmedFile(host, `${PODS_CGROUP}/memory.events`)) ?? "";
+    const pids = (await readTrimmedFile(host, `${PODS_CGROUP}/pids.events`)) ?? "";
     return Number(/^oom_kill (\d+)/m.exec(memory)?.[1] ?? 0) + Number(/^max (\d+)/m.exec(pids)?.[1] ?? 0);
   }
 
