@@ -76,8 +76,6 @@ testSite("a backup pauses the writing pod, and copies its volume", async () => {
   await waitUntilShopWrites();
 });
 
-const GREEDY_EVENTS = { memory: /evicted|killed/, pids: /denied new processes/ };
-
 async function waitForEventAbout(node: string, pod: string) {
   return eventually(`an event about ${pod}`, async () => {
     const lines = (await cctl("events", node, "--output", "json")).trim().split("\n");
@@ -86,30 +84,31 @@ async function waitForEventAbout(node: string, pod: string) {
   });
 }
 
-function testGreedyPods(settings: string, prepare: () => Promise<void>) {
+function testGreedyPods(settings: string, events: Record<"memory" | "pids", RegExp>, prepare: () => Promise<void>) {
   for (const resource of ["memory", "pids"] as const)
     testSite(`with ${settings}, a pod that takes all ${resource} is stopped, and every API responds`, async () => {
       if (resource === "memory") await prepare();
       const listShopContainers = () =>
         site.kubectl(["get", "pods", "-l", "app=shop", "-o", "jsonpath={..containerID}"]);
       const neighbours = await listShopContainers();
-      for (const { name: node } of site.vms) {
+      for (const machine of site.vms) {
+        const node = machine.name;
         const pod = `${resource}-${node}-${settings.replaceAll(" ", "-")}`;
-        const { rounds, failures } = await probeDuring(site, node, async () => {
+        // The kubelet admits no pod without requests while it reports MemoryPressure.
+        await site.kubectl(["wait", `node/${node}`, "--for=condition=MemoryPressure=False", "--timeout=10m"]);
+        const { rounds, failures } = await probeDuring(site, machine, async () => {
           await create(renderPod(pod, node, { container: { command: GREEDY_COMMANDS[resource] } }));
-          expect(await waitForEventAbout(node, pod)).toMatch(GREEDY_EVENTS[resource]);
+          expect(await waitForEventAbout(node, pod)).toMatch(events[resource]);
           await waitUntilShopWrites();
           await site.kubectl(["delete", "pod", pod]);
         });
         expect({ failures, hasProbed: rounds > 0 }).toEqual({ failures: [], hasProbed: true });
-        // The kubelet admits no pod without requests while it reports MemoryPressure.
-        await site.kubectl(["wait", `node/${node}`, "--for=condition=MemoryPressure=False", "--timeout=10m"]);
       }
       expect(await listShopContainers()).toBe(neighbours);
     });
 }
 
-testGreedyPods("a default document", async () => undefined);
+testGreedyPods("a default document", { memory: /evicted|killed/, pids: /denied new processes/ }, async () => undefined);
 
 testSite("a reboot lets the writing pod exit cleanly, does not wait for konnectivity, and keeps the rows", async () => {
   const { worker } = site;
@@ -139,17 +138,22 @@ for (const source of ["pulled", "imported"])
     expect(await runToCompletion(`${source}-after`, contents)).toBe(source);
   });
 
-testGreedyPods("the settings of cluster init", async () => {
-  const { controllers, workers } = parse(await cctl("cluster", "init", "--output-file", "-"));
-  const readAllocatable = () => site.kubectl(["get", "node/worker", "-o", "jsonpath={.status.allocatable.memory}"]);
-  const before = await readAllocatable();
-  await site.apply("worker", { node: { name: "worker", kubelet: workers.node.kubelet } });
-  await eventually("the reservation to take effect", async () => (await readAllocatable()) !== before);
-  expect(Number.parseInt(await readAllocatable(), 10)).toBeGreaterThan(1024 * 1024);
-  if (site.vms.length > 1)
-    await site.apply("controller", { node: { name: "controller", kubelet: controllers.node.kubelet } });
-  await waitUntilShopWrites();
-});
+// With a reservation, the processes can use up the pods' memory before they reach the PID limit.
+testGreedyPods(
+  "the settings of cluster init",
+  { memory: /evicted|killed/, pids: /evicted|denied new processes/ },
+  async () => {
+    const { controllers, workers } = parse(await cctl("cluster", "init", "--output-file", "-"));
+    const readAllocatable = () => site.kubectl(["get", "node/worker", "-o", "jsonpath={.status.allocatable.memory}"]);
+    const before = await readAllocatable();
+    await site.apply("worker", { node: { name: "worker", kubelet: workers.node.kubelet } });
+    await eventually("the reservation to take effect", async () => (await readAllocatable()) !== before);
+    expect(Number.parseInt(await readAllocatable(), 10)).toBeGreaterThan(1024 * 1024);
+    if (site.vms.length > 1)
+      await site.apply("controller", { node: { name: "controller", kubelet: controllers.node.kubelet } });
+    await waitUntilShopWrites();
+  },
+);
 
 testSite("an upgrade of the worker keeps the pod's data, and the pod runs again", async () => {
   const { lab } = site;

@@ -1,5 +1,6 @@
 /** Probes the APIs of a site while a pod tries to starve them. */
 import type { RealK0sSite } from "./site.ts";
+import type { SiteMachine } from "./vm-machine.ts";
 
 const PAUSE_MS = 2000;
 
@@ -9,16 +10,20 @@ export interface ProbeResults {
   readonly failures: readonly string[];
 }
 
-/** Requests the machine's status, and its kubelet's health through the API server, until `work` is done. */
+/**
+ * Requests the machine's status and the health of etcd and the kubelet, until `work` is done. The kubelet is asked
+ * directly, because the API server reaches it through konnectivity, which is a pod and so is not protected.
+ */
 export async function probeDuring(
   site: RealK0sSite,
-  name: string,
+  { name, address }: SiteMachine,
   work: () => Promise<unknown>,
 ): Promise<ProbeResults> {
+  const kubelet = [`--server=https://${address}:10250`, "--insecure-skip-tls-verify", "--request-timeout=30s"];
   const probes = [
     () => site.lab.operator.must(["status", name]),
     () => site.kubectl(["get", "--raw", "/readyz/etcd"]),
-    () => site.kubectl(["get", "--raw", `/api/v1/nodes/${name}/proxy/healthz`, "--request-timeout=30s"]),
+    () => site.kubectl([...kubelet, "get", "--raw", "/healthz"]),
   ];
   const failures: string[] = [];
   const done = new AbortController();
