@@ -7,10 +7,13 @@ import { describeFailedChecks } from "../../supervisor/status/health.ts";
 import type { NodeStatusDependencies } from "../../supervisor/status/status.ts";
 import { createDatastoreWatcher } from "../../supervisor/watches/datastore-watch.ts";
 import { createEtcdWatcher } from "../../supervisor/watches/etcd-watch.ts";
+import { createLayerWatcher } from "../../supervisor/watches/layer-watch.ts";
 import { createSimAuthority, issueSimCertificate } from "../qemu/k0s-sim/certificates.ts";
 import { createClusterSite } from "../stories/cluster-site.ts";
 import { makeDocument } from "../support/document-fixture.ts";
 import { createFakeEtcd, fillFakeEtcd, joinFakeEtcd } from "../support/fake-etcd.ts";
+import { fakeHost } from "../support/fake-host.ts";
+import { createFakeSnapshots } from "../support/fake-snapshots.ts";
 import { createSpaceTestNode } from "../support/space-fixture.ts";
 import { createStatusTestHost, createTestStatusService, markBootstrapped } from "../support/status-fixture.ts";
 import { createWatchedCluster, loadCapturedCase } from "../support/watched-workloads.ts";
@@ -39,6 +42,17 @@ export async function reportReadOnlyDisk(): Promise<string> {
   const watch = createDiskWriteWatcher({ ...createWatchPorts(), host, document: () => document });
   await watch.round();
   return reportFailedChecks({ healthProblems: watch.healthProblems });
+}
+
+export async function reportDamagedImage(): Promise<string> {
+  const [host, ports] = [fakeHost(), createWatchPorts()];
+  const { store, addImage } = createFakeSnapshots(host);
+  for (const { directory } of addImage("shop:1", { shop: "the shop" })) host.put(`${directory}/shop`, "");
+  await createLayerWatcher({ ...ports, host, store, recordPath: "/var/lib/corium/layers.json" }).round();
+  return ports.state.events
+    .last()
+    .map(({ message }) => message)
+    .join("\n");
 }
 
 export function reportFullDisk(): Promise<string> {

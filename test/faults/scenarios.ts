@@ -265,6 +265,7 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
       nodes.set("w1", { status: { nodeInfo, conditions: [{ type: "Ready", status: "True" }] } });
     }),
   "A workload is not ready": outages.reportPendingWorkload,
+  "A container fails with exec format error": outages.reportDamagedImage,
   "A certificate of the cluster has expired": outages.reportExpiredCertificate,
   "etcd refuses all writes": outages.reportFullEtcd,
   "etcd has lost quorum": outages.reportLostQuorum,
