@@ -7,6 +7,7 @@
  * other keys mean status 200 with NDJSON (`lines`), a file (`bytes`) or Prometheus metrics (`text`).
  */
 import type { Operation } from "./records.ts";
+import type * as applications from "./applications.ts";
 import type { BackupBegun, BackupBody, BackupsAnswer, KeptAnswer, KeptBackupsAnswer } from "./backup.ts";
 import type { VolumeBackupAnswer, VolumeBackupBody, VolumeBackupStarted } from "./volume-backup.ts";
 import type { DefragAnswer, DefragBody, EtcdMemberAnswer } from "./datastore.ts";
@@ -147,6 +148,9 @@ export interface ApiRoutes {
     200: wire.RemoveAddonAnswer;
     202: wire.RemoveAddonAnswer;
   };
+  getApplication: { route: "GET /v1/applications/:name"; 200: applications.ApplicationAnswer };
+  stopPods: { route: "POST /v1/pods/stop"; body: applications.StopPodsBody; 200: applications.StopPodsAnswer };
+  startPods: { route: "POST /v1/pods/start"; body: applications.StartPodsBody; 200: applications.StartPodsAnswer };
 
   listInstallOffers: { route: "GET /v1/install"; 200: wire.InstallOffersAnswer };
   install: { route: "POST /v1/install"; body: wire.InstallBody; 200: wire.InstallAnswer };

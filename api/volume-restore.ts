@@ -117,6 +117,8 @@ export interface RestoreVolumeBody extends VolumeSnapshotsBody {
   readonly snapshot?: string | undefined;
   readonly overwrite?: boolean | undefined;
   readonly empty?: boolean | undefined;
+  /** Lets a dry run plan the restore of a volume that pods still use. A real restore ignores it. */
+  readonly ignoreMounts?: boolean | undefined;
 }
 
 export interface RestoreVolumeAnswer extends VolumeRestorePlan {

@@ -5,7 +5,7 @@ import { parseJson } from "../../lib/core/json.ts";
 import type { ManifestObject } from "../objects/batch.ts";
 
 /** The annotation in which k0s stores the manifest that it last applied to an object. */
-const LAST_APPLIED_ANNOTATION = "k0s.k0sproject.io/last-applied-configuration";
+export const LAST_APPLIED_ANNOTATION = "k0s.k0sproject.io/last-applied-configuration";
 
 /**
  * Returns true if the live object matches its manifest. With `isSettled`, k0s has had time to update it, so any

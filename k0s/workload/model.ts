@@ -3,6 +3,9 @@
 /** On a workload or its namespace, `include` adds workloads to the health checks and `exclude` leaves them out. */
 export const HEALTH_LABEL = "corium/health";
 
+/** k0s puts this label on every object of a stack. */
+export const STACK_LABEL = "k0s.k0sproject.io/stack";
+
 /**
  * Why a workload is watched. `k0s`: it is one of k0s's own. `document`: it comes from an add-on, `manifests` or
  * `volumes`. `label`: it or its namespace has the label `corium/health=include`.

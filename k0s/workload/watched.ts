@@ -6,7 +6,7 @@ import type { HelmRelease } from "../charts/parse.ts";
 import { readConfiguredCharts } from "../charts/query.ts";
 import { K0S_CONFIG_PATH } from "../paths.ts";
 import { createStackWorkloadReader, K0S_STACKS, readReleaseWorkloads } from "./declared.ts";
-import type { WorkloadOrigin } from "./model.ts";
+import { STACK_LABEL, type WorkloadOrigin } from "./model.ts";
 import { CONTROLLER_KINDS, parseWorkloadStatus, type WorkloadIdentity, type WorkloadStatus } from "./parse.ts";
 import { listAllPages } from "./snapshot.ts";
 
@@ -16,9 +16,6 @@ export interface ListedWorkload extends WorkloadIdentity {
   /** Undefined if the cluster lacks the workload. */
   readonly status: WorkloadStatus | undefined;
 }
-
-/** k0s puts this label on every object of a stack. */
-const STACK_LABEL = "k0s.k0sproject.io/stack";
 
 async function listStatuses(host: Host, hasBarePods: boolean): Promise<Result<readonly WorkloadStatus[], AppError>> {
   const lists: WorkloadStatus[][] = [];

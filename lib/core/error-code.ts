@@ -16,6 +16,7 @@ export const toErrorCode = (code: string): ErrorCode => code as ErrorCode;
 
 /** Keep this list sorted. */
 export type ListedCode =
+  | "addon-busy"
   | "adopt"
   | "alive"
   | "already-open"
@@ -333,6 +334,8 @@ export type ListedCode =
   | "own-certificate"
   | "patch-overrides"
   | "pinned-ca"
+  | "pod-unmanaged"
+  | "pods-held"
   | "point-not-empty"
   | "point-taken"
   | "port"

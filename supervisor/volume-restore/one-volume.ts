@@ -152,7 +152,8 @@ export async function planOneVolume(
   const hasData = await hasExistingData(ports.host, target);
   if (!hasData.ok) return hasData;
   const writable = await checkTargetWritable(ports.host, document, target, hasData.value);
-  if (!writable.ok) return writable;
+  // The check for pods comes last, so no other refusal is hidden.
+  if (!writable.ok && !(body.ignoreMounts === true && writable.error.code === "in-use")) return writable;
   if (body.empty === true) {
     return hasData.value || isNamedDirectory(target)
       ? fail("volume-exists", `--empty is only for a claim whose volume is missing, which ${target.name} is not`)

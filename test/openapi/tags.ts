@@ -27,7 +27,7 @@ export const API_TAGS: readonly ApiTag[] = [
   {
     name: "cluster",
     description: "etcd, add-ons, container images, the kubelet and the cluster's network",
-    segments: ["etcd", "addons", "handover", "images", "registries", "kubelet", "ha", "overlay"],
+    segments: ["etcd", "addons", "applications", "handover", "images", "registries", "kubelet", "ha", "overlay"],
   },
   {
     name: "storage",
@@ -43,7 +43,7 @@ export const API_TAGS: readonly ApiTag[] = [
   {
     name: "internal",
     description: "Single steps of cctl's procedures, and calls between nodes; they are not meant to be called alone",
-    segments: ["backup-store", "media"],
+    segments: ["backup-store", "media", "pods"],
   },
 ];
 

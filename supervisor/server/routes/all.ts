@@ -3,6 +3,7 @@ import { CLUSTER_CREDENTIAL_ROUTES } from "./access.ts";
 import { KUBECONFIG_GRANT_ROUTES } from "./kubeconfigs.ts";
 import { VIP_ANNOUNCE_ROUTES } from "./announce.ts";
 import { ADDON_ROUTES } from "./addons.ts";
+import { APPLICATION_ROUTES } from "./applications.ts";
 import { KUBELET_CERTIFICATE_ROUTES } from "./kubelet-certificate.ts";
 import { ARRAY_START_ROUTES } from "./array-start.ts";
 import { AWAITED_RESTORE_ROUTES } from "./awaited-restore.ts";
@@ -85,6 +86,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...UPGRADE_CLUSTER_ROUTES,
   ...CNI_HANDOVER_ROUTES,
   ...ADDON_ROUTES,
+  ...APPLICATION_ROUTES,
   ...KUBELET_CERTIFICATE_ROUTES,
   ...CLUSTER_CREDENTIAL_ROUTES,
   ...KUBECONFIG_GRANT_ROUTES,

@@ -67,6 +67,7 @@ const restoreSchema = passwordsSchema.extend({
     .meta({ description: "the start of the ID of a snapshot of any claim; default: the target's newest" }),
   overwrite: z.boolean().optional().meta({ description: "confirms that existing data is replaced" }),
   empty: z.boolean().optional().meta({ description: "creates a missing volume without data" }),
+  ignoreMounts: z.boolean().optional().meta({ description: "in a dry run, accepts a volume that pods still use" }),
 });
 
 const refuse = (error: AppError): ErrorResponse => problem(409, formatError(error), { reason: error.code });
@@ -219,7 +220,8 @@ async function handleRestore({
   if (!node.ok) return refuse(node.error);
   const { ports, document } = node.value;
   const { clusterID: clusterId } = await readIdentityStatus(ports.host, document.role);
-  const plan = await planOneVolume(ports, document, { ...body, clusterId });
+  const ignoreMounts = isDryRun && body.ignoreMounts === true;
+  const plan = await planOneVolume(ports, document, { ...body, clusterId, ignoreMounts });
   if (!plan.ok) return refuse(plan.error);
   const [item] = plan.value.items;
   if (isDryRun || item === undefined) return jsonResponse(200, plan.value);
