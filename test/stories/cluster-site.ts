@@ -2,14 +2,16 @@
 import type { FirstBootPlan } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
+import { ADMIN_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { createAddonWatcher } from "../../supervisor/watches/addon-watch.ts";
+import { type FakeApplicationsApi, fakeApplicationsApi } from "../support/fake-applications-api.ts";
 import { fakeGrantStore } from "../support/fake-grant-store.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { fakeKube } from "../support/fake-k0s/kube.ts";
-import { connectToFakeNodesApi, registeredEntriesOf } from "../support/fake-nodes-api.ts";
+import { FAKE_KUBECONFIG, connectToFakeNodesApi, registeredEntriesOf } from "../support/fake-nodes-api.ts";
 import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, activeFakeUnit, startStoryNode } from "./story-node.ts";
 
@@ -85,6 +87,14 @@ export function createClusterSite(version?: string) {
   const addressReaders = new Map<string, () => readonly string[]>();
   const instrumented = new WeakSet<StoryNode>();
 
+  let applications: FakeApplicationsApi | undefined;
+
+  function connectToApplications({ machine }: StoryNode): void {
+    if (applications === undefined || machine.text("/var/lib/k0s/pki/ca.crt") === undefined) return;
+    machine.put(ADMIN_KUBECONFIG_PATH, FAKE_KUBECONFIG);
+    Object.assign(machine, { http: applications.serve(machine.http) });
+  }
+
   /** Sets whether the machine's cluster sees its kubelet and its controller as running. */
   function setRunning(name: string, isRunning: boolean): void {
     const membership = memberships.get(name);
@@ -136,6 +146,7 @@ export function createClusterSite(version?: string) {
       connectToFakeNodesApi(machine, kube, document);
       if (!keepsNode) Object.assign(kube.nodes.get(hostname) ?? {}, registeredEntriesOf(document));
     }
+    connectToApplications(node);
     if (instrumented.has(node)) return;
     instrumented.add(node);
     reportAddons(node);
@@ -233,6 +244,14 @@ export function createClusterSite(version?: string) {
     kubernetesNodes: cluster.kube.nodes,
     /** The machines that go into service from now on form a new cluster. */
     startAnotherCluster: () => void (cluster = createCluster()),
+    /** Gives the controllers a Kubernetes API with workloads. The log gets `stop ID` and `start ID` for their pods. */
+    serveApplications(): FakeApplicationsApi {
+      if (applications !== undefined) return applications;
+      applications = fakeApplicationsApi();
+      applications.hooks.onPodChange = (id, isRunning) => void log.push(`${isRunning ? "start" : "stop"} ${id}`);
+      booted.forEach(connectToApplications);
+      return applications;
+    },
     cctl,
     boot,
     node,
