@@ -48,6 +48,12 @@ export interface VolumeBackupOutcome {
   readonly problem?: string;
 }
 
+/** A finished copy of some volumes. */
+export interface VolumeCopyOutcome extends VolumeBackupOutcome {
+  /** The volumes as that run left them. Empty if it failed. */
+  readonly volumes: readonly BackedUpVolume[];
+}
+
 /** The node's volumes and their backups, as `volumeBackup` in `GET /v1/node`. */
 export interface VolumeBackupStatus {
   /** Absent if the node's document does not back up volumes. */
@@ -69,16 +75,27 @@ export interface VolumeBackupStatus {
 
 /** The response of `GET /v1/volume-backup`. */
 export interface VolumeBackupAnswer extends VolumeBackupStatus {
-  /** True while a backup or a check runs. */
+  /** True while a backup, a copy or a check runs. */
   readonly isRunning: boolean;
+  readonly lastCopy?: VolumeCopyOutcome;
 }
 
 /** The request body of `POST /v1/volume-backup`. */
 export interface VolumeBackupBody {
-  readonly task: "backup" | "check";
+  readonly task: "backup" | "check" | "copy";
+  /** Required for a `copy`, and only for it. */
+  readonly copy?: VolumeCopySelection | undefined;
+}
+
+/** What a `copy` covers. Its snapshots do not count towards `backup.volumes.keep`. */
+export interface VolumeCopySelection {
+  /** The directories of the volumes. */
+  readonly paths: readonly string[];
+  /** The earlier snapshots that must not expire. They and the new ones are kept until the next copy omits them. */
+  readonly held: readonly string[];
 }
 
 export interface VolumeBackupStarted {
-  /** When the task has finished, `lastBackup` or `lastCheck` has this ID. */
+  /** When the task has finished, `lastBackup`, `lastCheck` or `lastCopy` has this ID. */
   readonly id: string;
 }

@@ -1,5 +1,5 @@
-/** Starts a backup or a check of a node's volumes, and waits for it. */
-import type { VolumeBackupAnswer, VolumeBackupBody } from "../../api/volume-backup.ts";
+/** Starts a backup, a copy or a check of a node's volumes, and waits for it. */
+import type { VolumeBackupAnswer, VolumeBackupBody, VolumeCopySelection } from "../../api/volume-backup.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { choosePauseMs } from "../../lib/wait/poll.ts";
@@ -17,11 +17,16 @@ export const explainMissingRoute = (client: NodeClient, error: AppError): Result
   explainTooOld(error, `the release on ${client.label} has no volumes`, "upgrade the node with `cctl upgrade`");
 
 /** Returns the status after the task, or an error if the task failed or was interrupted. */
-export async function runVolumeTaskOnNode(context: CctlContext, client: NodeClient, task: Task): TaskResult {
-  const started = await client.post("/v1/volume-backup", { task });
+export async function runVolumeTaskOnNode(
+  context: CctlContext,
+  client: NodeClient,
+  task: Task,
+  copy?: VolumeCopySelection,
+): TaskResult {
+  const started = await client.post("/v1/volume-backup", { task, ...(copy && { copy }) });
   if (!started.ok) return explainMissingRoute(client, started.error);
   const show = createProgressLine(context);
-  const activity = task === "backup" ? "copying the volumes" : "reading and verifying all copies";
+  const activity = task === "check" ? "reading and verifying all copies" : "copying the volumes";
   const onPoll = (isResponding: boolean): void =>
     show(isResponding ? activity : `waiting for ${client.label} to respond again`);
   return waitForTask(context, client, { task, id: started.value.json.id, onPoll }).finally(() => show(undefined));
@@ -56,7 +61,7 @@ async function waitForTask(
     if (response.ok) {
       respondedAtMs = clock.monotonicMs();
       const status = response.value.json;
-      const outcome = task === "backup" ? status.lastBackup : status.lastCheck;
+      const outcome = { backup: status.lastBackup, check: status.lastCheck, copy: status.lastCopy }[task];
       // The unit exits just after it has recorded the outcome, and until then the node would refuse the next task.
       if (outcome?.id === id && status.isRunning && !hasWaitedForExit) hasWaitedForExit = true;
       else if (outcome?.id === id)

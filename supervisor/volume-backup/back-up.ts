@@ -1,4 +1,4 @@
-/** Backs up all of a node's volumes and named directories, records their copies, and deletes the expired ones. */
+/** Backs up a node's volumes and named directories, records their copies, and deletes the expired ones. */
 import type { BackedUpVolume } from "../../api/volume-backup.ts";
 import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import { type AppError, appError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
@@ -12,7 +12,14 @@ import { readClusterCa } from "../node/cluster-ca.ts";
 import { copySource } from "./copy-source.ts";
 import { readFutureLimitMs } from "./future-limit.ts";
 import { runGuarded } from "./guard.ts";
-import { type GoodCopy, type OrderedSnapshot, selectGoodCopies, sourceTag, type VolumeTask } from "./model.ts";
+import {
+  CHANGE_TAG,
+  type GoodCopy,
+  type OrderedSnapshot,
+  selectGoodCopies,
+  sourceTag,
+  type VolumeTask,
+} from "./model.ts";
 import { buildOrderTags, orderSnapshots } from "./order.ts";
 import { type OwnRepository, prepareOwnRepository, removeStaleLocks } from "./own-repository.ts";
 import { readVolumeBackupRecord, updateVolumeBackupRecord } from "./records.ts";
@@ -37,9 +44,13 @@ const runTagOf = ({ id }: VolumeTask): string => `run=${id.slice(-12)}`;
 
 /** Returns a message for the event. A volume that fails does not keep the others from being copied. */
 export async function backUpVolumes(task: VolumeTask): Promise<Result<string, AppError>> {
-  const { host, state, location } = task;
+  const { host, state, location, copy } = task;
   const { sources: all, error } = await listBackupSources(host, task.document);
-  const sources = all.filter(({ name }) => !isExcluded(task.document, name));
+  const isSelected = ({ path }: Pick<BackupSource, "path">): boolean => copy?.paths.includes(path) ?? true;
+  const sources = all.filter((source) => isSelected(source) && !isExcluded(task.document, source.name));
+  const absent = copy?.paths.find((wanted) => sources.every(({ path }) => path !== wanted));
+  if (absent !== undefined)
+    return error === undefined ? fail("unknown-volume", `${absent} is missing, or excluded from backups`) : err(error);
   if (sources.length === 0 && readVolumeBackupRecord(state, location).repository === undefined)
     return error === undefined ? ok("this node has no volumes to back up") : err(error);
   const own = await prepareOwnRepository(task);
@@ -51,12 +62,15 @@ export async function backUpVolumes(task: VolumeTask): Promise<Result<string, Ap
   if (!snapshots.ok) return snapshots;
   const volumes = attempts.value.map((attempt) => describeAttempt(attempt, snapshots.value, runTagOf(task)));
   const { volumes: earlier = [], damage } = readVolumeBackupRecord(state, location);
-  const unlisted = error === undefined ? [] : earlier.filter(({ name, path }) => name !== path);
-  updateVolumeBackupRecord(state, location, { volumes: [...unlisted, ...volumes] });
+  const isUnlisted = ({ name, path }: BackedUpVolume): boolean => error !== undefined && name !== path;
+  const untouched = earlier.filter((volume) => (copy === undefined ? isUnlisted(volume) : !isSelected(volume)));
+  const held = copy && [...copy.held, ...volumes.flatMap(({ good }) => good?.snapshot ?? [])];
+  updateVolumeBackupRecord(state, location, { volumes: [...untouched, ...volumes], ...(held && { held }) });
   reportNewWarnings(task, earlier, volumes);
   // New snapshots reuse stored data, so in a damaged repository an older one may be the only one that is intact.
   if (damage !== undefined) return fail("damaged", `the new copies may be unusable: ${damage}`);
-  const pruned = await deleteExpired(task, own.value, attempts.value, snapshots.value);
+  // Pruning can take long, and somebody is waiting for a copy. The next backup deletes what has expired.
+  const pruned = copy ? ok(undefined) : await deleteExpired(task, own.value, attempts.value, snapshots.value);
   if (error !== undefined) return err(error);
   const [failed, ...others] = volumes.filter(({ problem }) => problem !== undefined);
   if (failed !== undefined) {
@@ -90,7 +104,7 @@ async function startRun(task: VolumeTask, own: OwnRepository): Promise<Result<Ru
   const known = [existing.value[0], ...restored].map((each) => each?.sequence ?? 0);
   const sequence = await takeRunNumber(own.destination, own.name, { clusterId, known });
   if (!sequence.ok) return sequence;
-  const tags = [runTagOf(task), ...buildOrderTags(sequence.value, existing.value)];
+  const tags = [runTagOf(task), ...buildOrderTags(sequence.value, existing.value), ...(task.copy ? [CHANGE_TAG] : [])];
   return ok({ tags: clusterId ? [...tags, `cluster=${clusterId}`] : tags, earlier: selectGoodCopies(existing.value) });
 }
 
@@ -188,7 +202,8 @@ async function deleteExpired(
 ): Promise<Result<void, AppError>> {
   const errors = attempts.flatMap(({ result }) => (result.ok ? [] : [result.error.code]));
   if (errors.includes("damaged") || (await isRetentionPaused(task))) return ok(undefined);
-  const policy = { keep: task.settings.keep, runTag: runTagOf(task) };
+  const { held } = readVolumeBackupRecord(task.state, task.location);
+  const policy = { keep: task.settings.keep, runTag: runTagOf(task), held };
   const expired = attempts.flatMap(({ source, result }) => {
     if (result.ok && result.value.isEmpty) return selectEarlierEmptySnapshots(snapshots, source, policy.runTag);
     const isGone = !result.ok && hasErrorCode(result.error, "backup-folder", "not-mounted");

@@ -1,5 +1,6 @@
 /** Defines the layout of a destination for volume backups, and the tags that say what a snapshot holds. */
 import { basename, dirname } from "node:path";
+import type { VolumeCopySelection } from "../../api/volume-backup.ts";
 import type { Document } from "../../config/document.ts";
 import { BACKUP_STAGE_NAME } from "../../k0s/volumes/model.ts";
 import { fail } from "../../lib/core/app-error.ts";
@@ -37,9 +38,11 @@ export interface VolumeTaskPlan {
   readonly settings: VolumeBackupBlock & { readonly keep: number };
 }
 
-/** A running backup or check. */
+/** A running backup, copy or check. */
 export interface VolumeTask extends VolumeTaskDependencies, VolumeTaskPlan {
   readonly id: string;
+  /** Present if the task copies only some volumes. */
+  readonly copy?: VolumeCopySelection | undefined;
 }
 
 export const VOLUMES_NOT_SCHEDULED = fail("not-scheduled", "the node's document does not back up volumes", {
@@ -122,6 +125,9 @@ function parseSource(snapshot: ResticSnapshot): CopySource | undefined {
 
 /** This tag marks the snapshot of a source that has had no files so far. It holds the subdirectories and their owners. */
 export const EMPTY_TAG = "empty";
+
+/** This tag marks a snapshot that was made for the change of an application, and not by a backup of the whole node. */
+export const CHANGE_TAG = "change";
 
 function parseCopy(snapshot: OrderedSnapshot): readonly GoodCopy[] {
   const [source, clusterId] = [parseSource(snapshot), findTagValue(snapshot, "cluster")];

@@ -1,5 +1,5 @@
 /** Stores what the node knows about its repository. A reset erases it, and a restore does not bring it back. */
-import type { BackedUpVolume, VolumeBackupOutcome } from "../../api/volume-backup.ts";
+import type { BackedUpVolume, VolumeBackupOutcome, VolumeCopyOutcome } from "../../api/volume-backup.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
@@ -27,6 +27,9 @@ export interface VolumeBackupRecord {
   /** When a backup started that has no outcome yet. */
   readonly unfinishedSince?: string | undefined;
   readonly lastCheck?: VolumeBackupOutcome;
+  readonly lastCopy?: VolumeCopyOutcome;
+  /** The snapshots from before changes of applications that must not expire. */
+  readonly held?: readonly string[];
   /** What a check found. It stays until a check passes or the repository is replaced. */
   readonly damage?: string | undefined;
 }

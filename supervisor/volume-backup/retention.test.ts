@@ -38,6 +38,16 @@ test("keeps the last copy before each sharp drop in size, until the volume has g
   expect(expireSizes(500, 0, 1000)).toEqual(["1", "2"]);
 });
 
+test("copies from before a change do not count, and are kept only while they are held or the newest", () => {
+  const [nightly, change] = [
+    ["volume=a", "good"],
+    ["volume=a", "good", "change"],
+  ];
+  const snapshots = toSnapshots([change, change, change, nightly, nightly, nightly, change]);
+  const policy = { keep: 2, runTag: "run=now", held: ["2", "6"] };
+  expect(selectExpiredSnapshots(snapshots, { kind: "volume", name: "a" }, policy)).toEqual(["1", "5"]);
+});
+
 test("a tag holds any directory name, without the commas and spaces that restic would change", () => {
   fc.assert(
     fc.property(fc.string({ unit: "grapheme" }), fc.string(), (first, second) => {

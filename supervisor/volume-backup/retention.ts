@@ -1,5 +1,6 @@
 /** Selects the snapshots to delete. This file is pure, and its lists are sorted newest first (order.ts). */
 import {
+  CHANGE_TAG,
   type CopySource,
   EMPTY_TAG,
   type GoodCopy,
@@ -25,21 +26,29 @@ export function selectLastLargeCopies(copies: readonly GoodCopy[]): readonly Goo
   });
 }
 
+export interface RetentionPolicy {
+  readonly keep: number;
+  readonly runTag: string;
+  readonly held?: readonly string[] | undefined;
+}
+
 /** Selects the snapshots of one source to delete. */
 export function selectExpiredSnapshots(
   snapshots: readonly OrderedSnapshot[],
   source: CopySource,
-  { keep, runTag }: { readonly keep: number; readonly runTag: string },
+  { keep, runTag, held = [] }: RetentionPolicy,
 ): readonly string[] {
   const own = snapshots.filter(({ tags }) => tags.includes(sourceTag(source)));
   const good = selectGoodCopies(own);
-  const newest = good.slice(0, keep);
+  // A day of many changes must not displace the copies of earlier days.
+  const newest = good.filter(({ tags }) => !tags.includes(CHANGE_TAG)).slice(0, keep);
   // An unnumbered copy with a future date may be newer than any other of its rank.
   const unplaced = good.filter(({ isFromFuture, sequence }) => isFromFuture && sequence === newest.at(-1)?.sequence);
   // After a failure, the newest snapshot spares the next attempt from transferring its data again.
   const unfinished =
     good[0]?.tags.includes(runTag) === true ? [] : own.slice(0, 1).filter(({ tags }) => !tags.includes(EMPTY_TAG));
-  const kept = new Set([...newest, ...unplaced, ...selectLastLargeCopies(good), ...unfinished].map(({ id }) => id));
+  const needed = [...good.slice(0, 1), ...newest, ...unplaced, ...selectLastLargeCopies(good), ...unfinished];
+  const kept = new Set([...held, ...needed.map(({ id }) => id)]);
   return own.map(({ id }) => id).filter((id) => !kept.has(id));
 }
 

@@ -1,5 +1,5 @@
 /**
- * Runs a backup or a check of the volumes. A task may take hours, so it is not an operation: it blocks none, and gives way
+ * Runs a backup, a copy or a check of the volumes. A task may take hours, so it is not an operation: it blocks none, and gives way
  * to those that stop the node or replace its data.
  */
 import type { Operation, OperationKind } from "../../api/records.ts";
@@ -19,7 +19,7 @@ import {
   type VolumeTaskPlan,
 } from "./model.ts";
 import { checkOwnRepository } from "./own-repository.ts";
-import { updateVolumeBackupRecord } from "./records.ts";
+import { readVolumeBackupRecord, updateVolumeBackupRecord } from "./records.ts";
 import { removeLeftStages } from "./stage-cleanup.ts";
 
 const CONFLICTING_KINDS: readonly OperationKind[] = [
@@ -64,7 +64,7 @@ export async function runRequestedVolumeTasks(ports: VolumeTaskDependencies): Pr
 /** Runs a task and records its outcome. One that was stopped has no outcome, so a backup stays due. */
 export async function runVolumeTask(
   ports: VolumeTaskDependencies,
-  { task, id }: VolumeTaskRequest,
+  { task, id, copy }: VolumeTaskRequest,
 ): Promise<Result<string, AppError>> {
   const { host, state, signal } = ports;
   const findObstacle = async (): Promise<AppError | undefined> => {
@@ -78,9 +78,9 @@ export async function runVolumeTask(
   const at = new Date(host.clock.nowMs()).toISOString();
   if (task === "backup") updateVolumeBackupRecord(state, plan.value.location, { unfinishedSince: at });
   await removeCheckCaches(ports);
-  const run = task === "backup" ? backUpVolumes : checkOwnRepository;
+  const run = task === "check" ? checkOwnRepository : backUpVolumes;
   const result = await runGuarded(host.clock, findObstacle, (stop) =>
-    run({ ...ports, ...plan.value, id, signal: stop }),
+    run({ ...ports, ...plan.value, id, copy, signal: stop }),
   );
   const [atMs, kind] = [host.clock.nowMs(), `volume-${task}`];
   const text = result.ok ? result.value : formatErrorOnOneLine(result.error);
@@ -89,11 +89,13 @@ export async function runVolumeTask(
     return result;
   }
   const outcome = { id, at, ...(!result.ok && { problem: text }) };
-  updateVolumeBackupRecord(
-    state,
-    plan.value.location,
-    task === "backup" ? { lastBackup: outcome, unfinishedSince: undefined } : { lastCheck: outcome },
-  );
+  const { volumes = [] } = readVolumeBackupRecord(state, plan.value.location);
+  const records = {
+    backup: { lastBackup: outcome, unfinishedSince: undefined },
+    check: { lastCheck: outcome },
+    copy: { lastCopy: { ...outcome, volumes: volumes.filter(({ path }) => result.ok && copy?.paths.includes(path)) } },
+  };
+  updateVolumeBackupRecord(state, plan.value.location, records[task]);
   state.events.add(
     result.ok
       ? { atMs, kind, severity: "info", message: text }

@@ -36,6 +36,24 @@ test("keeps the newest paused copies, which plain age and restic can read", asyn
   expect(JSON.stringify([commandLines, status])).not.toContain(String(execFileSync("age", decrypt)));
 });
 
+test("a copy before a change covers only its volumes, is no backup, and is kept until a later copy omits it", async () => {
+  const node = createVolumeNode({ volumes: { keep: 1 } });
+  const copy = (claim: string) => node.run("copy", { paths: [node.pathOf(claim)], held: [] });
+  node.write("db", "before the change");
+  node.write("other", "x");
+  expect(await copy("gone")).toContain("is missing, or excluded from backups");
+  expect(await copy("db")).toBe("ok");
+  const { volumes, lastBackup } = await node.status();
+  expect([volumes.map(({ good }) => good?.sizeBytes), lastBackup]).toEqual([[17, undefined], undefined]);
+  node.write("db", "night");
+  expect(await node.run()).toBe("ok");
+  expect(await node.restoreRows("db")).toEqual(["night", "before the change"]);
+  expect(await copy("other")).toBe("ok");
+  expect((await node.status()).volumes[0]?.good?.sizeBytes).toBe(5);
+  expect(await node.run()).toBe("ok");
+  expect(await node.restoreRows("db")).toEqual(["night"]);
+});
+
 test("restores the copies that f788c7af wrote, with the key in that release's store", async () => {
   const node = createVolumeNode({ document: { cluster: { name: "demo" } } });
   for (const [path, content] of listReleasedRepositoryFiles()) await Bun.write(`${node.disk}/${path}`, content);

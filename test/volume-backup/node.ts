@@ -1,6 +1,7 @@
 /** A node for volume backups with real files and the real restic, but without pods or systemd. It needs root. */
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
+import type { VolumeBackupBody, VolumeCopySelection } from "../../api/volume-backup.ts";
 import { decryptAgeStream } from "../../lib/archive/age.ts";
 import { collectStream, streamFromChunks } from "../../lib/archive/stream.ts";
 import { formatErrorOnOneLine } from "../../lib/core/app-error.ts";
@@ -142,9 +143,9 @@ export function createVolumeNode(settings: NodeSettings = {}, disk: string = mou
       writeFileSync(`${pathOf(claim)}/${file}`, content);
     },
     /** Returns "ok" or the error. */
-    async run(task: "backup" | "check" = "backup"): Promise<string> {
+    async run(task: VolumeBackupBody["task"] = "backup", copy?: VolumeCopySelection): Promise<string> {
       const { signal } = new AbortController();
-      const result = await runVolumeTask({ ...ports, signal }, { task, id: real.random.uuid() });
+      const result = await runVolumeTask({ ...ports, signal }, { task, copy, id: real.random.uuid() });
       return result.ok ? "ok" : formatErrorOnOneLine(result.error);
     },
     restoreAll,

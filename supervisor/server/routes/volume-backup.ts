@@ -5,12 +5,14 @@ import type { AppError } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { formatOperationBusyMessage } from "../../../state/model.ts";
 import { isVolumeTaskRunning, requestVolumeTask } from "../../backup/volume-requests.ts";
+import { volumeDestinationLocation } from "../../volume-backup/destination.ts";
+import { readVolumeBackupRecord } from "../../volume-backup/records.ts";
 import { findConflictingOperation, planVolumeTask } from "../../volume-backup/run-task.ts";
 import { createVolumeBackupStatusReader } from "../../volume-backup/status.ts";
 import { readRunningDocument } from "../controller.ts";
 import { type ErrorResponse, formatErrorForResponse, jsonResponse, problem } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
-import { defineRouteWithBody, MAX_SMALL_BODY_BYTES, type Route, type RouteContext } from "../route.ts";
+import { defineRouteWithBody, MAX_DOCUMENT_BODY_BYTES, type Route, type RouteContext } from "../route.ts";
 
 export const VOLUME_BACKUP_ROUTES: readonly Route[] = [
   {
@@ -26,11 +28,17 @@ export const VOLUME_BACKUP_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/volume-backup",
     role: "admin",
-    summary: "Start a backup of the node's volumes, or a check of their copies",
+    summary: "Start a backup of the node's volumes, a copy of some of them, or a check of their copies",
     schema: z.strictObject({
-      task: z.enum(["backup", "check"]).meta({ description: "`check` reads and verifies the node's whole repository" }),
+      task: z
+        .enum(["backup", "check", "copy"])
+        .meta({ description: "`check` reads and verifies the node's whole repository" }),
+      copy: z
+        .strictObject({ paths: z.array(z.string()).min(1), held: z.array(z.string()) })
+        .optional()
+        .meta({ description: "for `copy`: the volumes' directories, and the earlier snapshots that must not expire" }),
     }),
-    limitBytes: MAX_SMALL_BODY_BYTES,
+    limitBytes: MAX_DOCUMENT_BODY_BYTES,
     run: handleStartTask,
   }),
 ];
@@ -44,7 +52,8 @@ async function handleGetStatus({ services }: RouteContext): Promise<RouteResult<
   const running = backups && document?.backup?.volumes ? await isVolumeTaskRunning(backups.host) : ok(false);
   if (!running.ok) return refuse(503, running.error);
   const status = backups && (await createVolumeBackupStatusReader(backups)(document));
-  return jsonResponse(200, { volumes: [], ...status, isRunning: running.value });
+  const { lastCopy } = readVolumeBackupRecord(services.state, document && volumeDestinationLocation(document));
+  return jsonResponse(200, { volumes: [], ...status, ...(lastCopy && { lastCopy }), isRunning: running.value });
 }
 
 async function handleStartTask({
@@ -52,6 +61,8 @@ async function handleStartTask({
   body,
   note,
 }: RouteContext<VolumeBackupBody>): Promise<RouteResult<"startVolumeBackup">> {
+  if ((body.task === "copy") !== (body.copy !== undefined))
+    return problem(400, "the task `copy` and the field `copy` must be given together", { reason: "invalid-body" });
   const plan = planVolumeTask(state);
   if (!plan.ok) return refuse(409, plan.error);
   if (backups === undefined) return problem(409, "this machine is not an installed node", { reason: "not-a-node" });
@@ -64,7 +75,7 @@ async function handleStartTask({
     const hint = "`cctl volume list NODE` shows when it has finished";
     return refuse(409, { code: "busy", message: "a backup or check of the volumes is already running", hint });
   }
-  const id = await requestVolumeTask(backups.host, body.task);
+  const id = await requestVolumeTask(backups.host, body.task, body.copy);
   if (!id.ok) return refuse(503, id.error);
   note(body.task);
   return jsonResponse(202, { id: id.value });
