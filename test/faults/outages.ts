@@ -46,9 +46,14 @@ export async function reportReadOnlyDisk(): Promise<string> {
 
 export async function reportDamagedImage(): Promise<string> {
   const [host, ports] = [fakeHost(), createWatchPorts()];
-  const { store, addImage } = createFakeSnapshots(host);
-  for (const { directory } of addImage("shop:1", { shop: "the shop" })) host.put(`${directory}/shop`, "");
-  await createLayerWatcher({ ...ports, host, store, recordPath: "/var/lib/corium/layers.json" }).round();
+  const containerd = createFakeSnapshots(host);
+  for (const { directory } of containerd.addImage("shop:1", { shop: "the shop" })) host.put(`${directory}/shop`, "");
+  await createLayerWatcher({
+    ...ports,
+    host,
+    store: containerd.store,
+    recordPath: "/var/lib/corium/layers.json",
+  }).round();
   return ports.state.events
     .last()
     .map(({ message }) => message)
