@@ -9,6 +9,7 @@
 import type { Operation } from "./records.ts";
 import type * as applications from "./applications.ts";
 import type { BackupBegun, BackupBody, BackupsAnswer, KeptAnswer, KeptBackupsAnswer } from "./backup.ts";
+import type { ApplicationChangesAnswer, ApplicationChangesBody, ApplicationRecord } from "./application-changes.ts";
 import type { VolumeBackupAnswer, VolumeBackupBody, VolumeBackupStarted } from "./volume-backup.ts";
 import type { DefragAnswer, DefragBody, EtcdMemberAnswer } from "./datastore.ts";
 import type { HardwareReport } from "./hardware.ts";
@@ -207,6 +208,12 @@ export interface ApiRoutes {
 
   getVolumeBackup: { route: "GET /v1/volume-backup"; 200: VolumeBackupAnswer };
   startVolumeBackup: { route: "POST /v1/volume-backup"; body: VolumeBackupBody; 202: VolumeBackupStarted };
+  listApplicationChanges: { route: "GET /v1/application-changes"; 200: ApplicationChangesAnswer };
+  recordApplicationChanges: {
+    route: "PUT /v1/application-changes/:name";
+    body: ApplicationChangesBody;
+    200: ApplicationRecord;
+  };
   listBackups: { route: "GET /v1/backup"; 200: BackupsAnswer };
   createBackup: { route: "POST /v1/backup"; body: BackupBody; 202: BackupBegun };
   getBackup: { route: "GET /v1/backup/:name"; bytes: string };

@@ -36,6 +36,7 @@ const ADDED_FIELDS: Readonly<Record<string, string>> = {
   "backup.s3.addressingStyle": "0.2",
   "cluster.kubeletDirectory": "0.2",
   "backup.volumes": "0.2",
+  "backup.volumes.beforeChange": "0.2.2",
   "backup.volumes.exclude": "0.2.1",
   "backup.volumes.excludeFiles": "0.2.1",
   "backup.volumes.overrides": "0.2.1",

@@ -21,6 +21,7 @@ export const REQUEST_FLAGS: readonly FlagSpec[] = [
   { name: "restore", help: "Restore the cluster from its newest good backup, onto blank machines" },
   { name: "backup", value: "BACKUP", help: "Restore this file, or the backup of this name at the destination" },
   nameFlag("powered-off", "With --restore and --yes, confirm that this old controller is off"),
+  nameFlag("rollback-data", "Also restore this add-on's or stack's volumes from before its change"),
   { name: "grow", help: "Back up a cluster with one controller, then give it the file's virtual IP" },
   { name: "kubernetes", help: "Allow the next Kubernetes minor version in a restore or a join" },
   VERSION_SKEW_FLAG,
@@ -53,7 +54,11 @@ export function readApplyRequest(
     (flag) => flags.has(flag) && !flags.has("restore"),
   );
   if (stray !== undefined) return fail("usage", `--${stray} needs --restore`);
-  const skip = readNames(args, "skip");
+  const [skip, rollBackData] = [readNames(args, "skip"), readNames(args, "rollback-data")];
+  if (flags.has("rollback-data") && (rollBackData.size === 0 || ![...rollBackData].every(isDnsName)))
+    return fail("usage", "--rollback-data requires the name of an add-on or a manifest stack");
+  if (flags.has("rollback-data") && flags.has("restore"))
+    return fail("usage", "--rollback-data cannot be combined with --restore; restore the cluster first");
   const poweredOff = hasYesFlag ? readNames(args, "powered-off") : undefined;
   return ok({
     command: formatCommand(args),
@@ -66,6 +71,7 @@ export function readApplyRequest(
     // A skipped machine is not touched, whatever another flag says.
     replace: new Set([...readNames(args, "replace")].filter((name) => !skip.has(name))),
     move: readNames(args, "move"),
+    rollBackData,
     skip,
     parallel: parallel.value,
     confirmWithin,

@@ -12,6 +12,7 @@ import type { Finding } from "../../lib/core/finding.ts";
 import type { NodeApiEndpoint } from "../../lib/core/node-address.ts";
 import type { BundleFile } from "../actions/push-images.ts";
 import type { SecretsByName } from "../actions/secrets.ts";
+import type { ApplicationPhase, ApplicationPlan } from "../applications/model.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { RenderedDocument } from "../documents/render.ts";
 import type { ClusterMember, Known, NodeSnapshot, Phase, RunNode } from "../engine/model.ts";
@@ -36,6 +37,8 @@ export interface ApplyRequest {
   readonly replace: ReadonlySet<string>;
   readonly skip: ReadonlySet<string>;
   readonly move: ReadonlySet<string>;
+  /** The add-ons and stacks whose data goes back to before their change. */
+  readonly rollBackData: ReadonlySet<string>;
   /** How many workers change together. Absent unless the operator chose a number. */
   readonly parallel: number | undefined;
   readonly confirmWithin: string;
@@ -214,6 +217,8 @@ export interface ClusterSnapshot {
   readonly restore?: PlannedRestore | undefined;
   /** The newest backup of an earlier cluster of this file, if the plan creates a new one. */
   readonly unusedBackup?: StoredBackup | undefined;
+  /** What happens to the data of the add-ons and stacks that change. */
+  readonly applications?: readonly ApplicationPlan[];
 }
 
 export interface DeparturePhase<Kind extends string> extends Phase {
@@ -253,6 +258,9 @@ export type ApplyPhase =
   | MachinePhase<"push-images">
   | MachinePhase<"add-storage">
   | MachinePhase<"backup">
+  | ApplicationPhase<"copy-volumes">
+  | ApplicationPhase<"restore-volumes">
+  | ApplicationPhase<"start-pods">
   | GrowPhase
   | SharedChangePhase
   | RollingChangePhase

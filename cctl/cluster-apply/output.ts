@@ -4,6 +4,8 @@ import { type AppError, appError } from "../../lib/core/app-error.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { formatSize } from "../../lib/core/size.ts";
+import type { ApplicationPlan } from "../applications/model.ts";
+import { formatApplicationPlan } from "../applications/phases.ts";
 import { TWO_CONTROLLERS_NOTE } from "../cluster/controllers.ts";
 import { formatLabels } from "../engine/model.ts";
 import type { ChangeRecord } from "../engine/record.ts";
@@ -82,6 +84,7 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
     ),
     ...listStorageAdditions(plan).map((one) => formatStorage(one, paint)),
     ...(isResetFirst ? [] : formatChanges(accepting, paint)),
+    ...listApplications(plan).map((one) => formatApplicationPlan(one, paint)),
     unchanged.length === 0
       ? []
       : [
@@ -95,6 +98,9 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
   ];
   return `${sections.flatMap((lines) => (lines.length === 0 ? [] : lines.join("\n"))).join("\n\n")}\n`;
 }
+
+export const listApplications = ({ applications = [], nextPlan }: ClusterPlan): readonly ApplicationPlan[] =>
+  nextPlan === "reset" || nextPlan === "move" ? [] : applications;
 
 function explainMissingReset({ flag, member }: Departure, { machines }: ClusterPlan): string {
   if (flag === "remove")
@@ -275,6 +281,7 @@ export function formatResult(plan: ClusterPlan, changes: ChangeRecord, degraded:
     summary,
     ...indent(changes.isEmpty() ? [] : changes.format()),
     ...describeEarlierRestore(plan, changes),
+    ...(plan.phases.length > 0 ? [] : listApplications(plan).map(({ name, notes }) => `data of ${name}: ${notes[0]}`)),
   ].map((line) => escapeControlChars(line));
   return `${[...lines, ...listLeftAlone(plan)].join("\n")}\n`;
 }
@@ -333,6 +340,9 @@ export function formatQuestion(plan: ClusterPlan): string {
       : [`confirm that the old ${old.join(", ")} ${old.length === 1 ? "is" : "are"} powered off`]),
     ...(plan.unusedBackup === undefined ? [] : ["create it empty instead of restoring it"]),
     ...(reset.length === 0 ? [] : [`reset ${formatLabels(reset)}`]),
+    ...listApplications(plan).flatMap(({ name, rollback }) =>
+      rollback?.restores[0] === undefined ? [] : `replace the data of ${name} with its earlier copies`,
+    ),
     ...(erased === 0 ? [] : [`erase the data on ${erased} ${erased === 1 ? "disk" : "disks"}`]),
     ...(adding.length === 0 ? [] : [`write to the listed disks of ${formatLabels(adding)}`]),
   ].join(", and ");

@@ -12,7 +12,7 @@ import { LIST_DEADLINE } from "../nodes/query-nodes.ts";
 import { printJsonOrYaml } from "../shell/print-response.ts";
 import { withUnsavedNode } from "../store/store.ts";
 import { type ClusterPlan, type PlannedMachine, isNamedIn, listSkippedMachines, listUnlistedMembers } from "./model.ts";
-import { describeTrust, isPlanRefused, listDroppedPeers, listSteps, toLines } from "./output.ts";
+import { describeTrust, isPlanRefused, listApplications, listDroppedPeers, listSteps, toLines } from "./output.ts";
 import { toRestoreJson } from "./restore-output.ts";
 import type { ApplySession } from "./session.ts";
 
@@ -100,6 +100,7 @@ function toBackupsJson([first]: readonly ClusterPlan[]): object {
 
 function toPlanJson(plan: ClusterPlan): object {
   const unlisted = listUnlistedMembers(plan);
+  const applications = listApplications(plan).map(({ name, notes }) => ({ name, data: notes }));
   return {
     ...(plan.founder === undefined ? {} : { founder: plan.founder }),
     ...(unlisted.ok && { unlisted: unlisted.value.map(({ name }) => name) }),
@@ -112,6 +113,7 @@ function toPlanJson(plan: ClusterPlan): object {
       volumes,
       problems: toLines(problems),
     })),
+    ...(applications.length > 0 && { applications }),
     steps: isPlanRefused(plan) ? [] : listSteps(plan),
     warnings: listDroppedPeers(plan),
     problems: toLines(plan.problems),

@@ -3,10 +3,11 @@ import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import { extractClusterWideBlocks } from "../../config/with-blocks.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
 import { refuseIfChangePending } from "../actions/confirm.ts";
+import { prepareCopyStep } from "../applications/single-apply.ts";
 import { requireRecordedTogether } from "../nodes/same-cluster.ts";
 import { formatLabels, restartsController } from "../engine/model.ts";
 import { isLeaderHostname, orderLeaderLast } from "../engine/order.ts";
@@ -63,6 +64,9 @@ export async function rollOutDocumentToControllers(
       if (!noPendingChange.ok) return noPendingChange;
     }
   }
+  const copies = await prepareCopyStep(context, changed[0], { text: document.value.text, blocks: blocks.value });
+  if (!copies.ok) return copies;
+  if (copies.value.error !== undefined) return err(copies.value.error);
   const answers = new Map<string, ApplyAnswer>();
   const phase: SharedChangePhase = {
     kind: "shared-change",
@@ -75,11 +79,16 @@ export async function rollOutDocumentToControllers(
   run.changes.include(nodes);
   const listAnswers = () => nodes.map(({ label, plan }) => ({ node: label, answer: answers.get(label) ?? plan }));
   return runPlan(run, args, {
-    text: formatPlans(context, nodes, changed),
+    text: formatPlans(context, nodes, changed) + copies.value.text,
     data: listAnswers(),
     question: `Apply this to ${changed.map(({ hostname }) => hostname).join(", ")}`,
     phases: [phase],
-    executors: { "shared-change": executeSharedChange },
+    executors: {
+      async "shared-change"() {
+        const copied = await copies.value.execute();
+        return copied.ok ? executeSharedChange(run, phase) : copied;
+      },
+    },
     finish: async () => ok({ text: formatLines([...answers].map(formatApplied)), data: listAnswers() }),
   });
 }

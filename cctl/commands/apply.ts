@@ -36,6 +36,7 @@ import {
   formatConfigStatus,
   listLockoutRiskFields,
 } from "../output/plan.ts";
+import { prepareCopyStep } from "../applications/single-apply.ts";
 import { controllerFlag, prepareTaintsStep } from "./apply-taints.ts";
 import { selectChartFilesToSend } from "../cli/chart-files.ts";
 import { confirmPlan, runChange } from "../shell/change.ts";
@@ -162,9 +163,13 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const plan = planned.value.json;
   const taints = await prepareTaintsStep(context, args, { worker: client.value, text: text.value, plan });
   if (!taints.ok) return taints;
+  const copies = await prepareCopyStep(context, { client: client.value, plan }, { text: text.value });
+  if (!copies.ok) return copies;
+  const formatPlan = (): string => formatApplyPlan(plan, label, context.paint) + copies.value.text;
   const isUnchanged = plan.status === "unchanged" && names.length === 0;
   if (isDryRun || (isUnchanged && taints.value === undefined)) {
-    printResponse(context, planned.value, (answer) => formatApplyPlan(answer, label, context.paint));
+    printResponse(context, planned.value, formatPlan);
+    if (copies.value.error !== undefined) return err(copies.value.error);
     const allowed = isDryRun ? await predictRefusal(client.value, plan, confirmWithin) : ok(undefined);
     return allowed.ok ? ok(cctlExitCodes.done) : allowed;
   }
@@ -172,7 +177,8 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (!limited.ok) return limited;
   const secretsNote = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
   const agreed = await confirmPlan(context, {
-    text: formatApplyPlan(plan, label, context.paint),
+    text: formatPlan(),
+    error: copies.value.error,
     question: `Apply this plan${secretsNote} to ${label}`,
   });
   if (!agreed.ok) return agreed;
@@ -180,6 +186,8 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     if (context.output !== "text") printJsonOrYaml(context, plan);
     return taints.value();
   }
+  const copied = await copies.value.execute();
+  if (!copied.ok) return copied;
   const keySent = plan.firstBoot && (await sendRecoveryKeyIfNeeded(context, client.value, text.value));
   if (keySent?.ok === false) return keySent;
   const etag = ifMatch ?? planned.value.headers.get("etag") ?? plan.etag;

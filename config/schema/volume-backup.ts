@@ -103,6 +103,15 @@ export const volumeBackupSchema = z
         description: "Settings for single claims or named directories. The first entry that matches applies.",
         examples: [[{ name: "shop/photos", consistency: "live" }]],
       }),
+    beforeChange: z
+      .boolean()
+      .optional()
+      .meta({
+        class: "host",
+        description:
+          "Whether cctl copies the volumes of an add-on or a manifest stack before it changes them, so that you can go back with the data. If a copy fails, nothing changes. Default: false.",
+        examples: [true],
+      }),
     keep: integerRangeSchema(1, 10_000)
       .optional()
       .meta({

@@ -128,6 +128,7 @@ function workloads(generator: GeneratorState): PlainMap {
         ...maybe(generator, "directories", () => ["/srv/up loads", "/opt/ü"]),
         ...maybe(generator, "consistency", () => pickRandom(generator.draw, ["live", "paused"])),
         ...maybe(generator, "maxPauseSeconds", () => pickRandom(generator.draw, [1, 600])),
+        ...maybe(generator, "beforeChange", () => pickRandom(generator.draw, [true, false])),
         ...maybe(generator, "keep", () => pickRandom(generator.draw, [1, 10_000])),
         ...maybe(generator, "exclude", () => ["shop/cache-*", "*/metrics"]),
         ...maybe(generator, "excludeFiles", () => ["*.tmp", "/a b/[ü]"]),

@@ -43,7 +43,7 @@ export const API_TAGS: readonly ApiTag[] = [
   {
     name: "internal",
     description: "Single steps of cctl's procedures, and calls between nodes; they are not meant to be called alone",
-    segments: ["backup-store", "media", "pods"],
+    segments: ["backup-store", "media", "pods", "application-changes"],
   },
 ];
 

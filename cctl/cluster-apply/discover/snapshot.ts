@@ -7,6 +7,7 @@ import { refuseFoundMachines } from "../plan/identity.ts";
 import { withRestoredReplacements } from "../plan/restore.ts";
 import { chooseFounder, keepsItsDocument } from "../plan/select.ts";
 import type { ApplySession } from "../session.ts";
+import { inspectApplications } from "./applications.ts";
 import { findNewestGoodBackup, findUnusedBackup } from "./backup.ts";
 import { findImageBundles } from "./bundles.ts";
 import { findAndClaimMachines } from "./claim.ts";
@@ -61,9 +62,10 @@ async function inspectCluster(
   const departures = await addStrandedVolumes(session, planned.machines, checked);
   const withVolumes = await planVolumeRestores(session, planned);
   const machines = await dryRunTaints(context, { ...facts, machines: withVolumes, departures });
+  const applications = await inspectApplications(session, machines);
   const namesakes = record.listOthers().flatMap((other) => Object.values(other.record.machines));
   const isNameShared = namesakes.some(({ wasInService }) => wasInService);
-  return ok({ ...planned, machines, departures, isUnfinished, vrrpPassword, isNameShared });
+  return ok({ ...planned, machines, departures, applications, isUnfinished, vrrpPassword, isNameShared });
 }
 
 /** Only a cluster that does not exist yet has a founder, and only then do its backups matter. */

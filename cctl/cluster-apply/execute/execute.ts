@@ -2,6 +2,8 @@
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import { rollBackPendingChange } from "../../actions/confirm.ts";
+import { executeCopies } from "../../applications/copy.ts";
+import { executeRestores, executeStarts } from "../../applications/roll-back.ts";
 import { type PhaseExecutors, executePhases, failuresToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import { executeRollingChange } from "../../engine/rolling-change.ts";
@@ -44,6 +46,9 @@ export function executeClusterPlan(session: ApplySession, plan: ClusterPlan): Pr
     "push-images": pushImageBundles,
     "add-storage": executeStorageAdditions,
     backup: backUpControllers,
+    "copy-volumes": executeCopies,
+    "restore-volumes": executeRestores,
+    "start-pods": executeStarts,
     grow: growCluster,
     "shared-change": executeSharedChange,
     "rolling-change": executeRollingChange,

@@ -1,6 +1,8 @@
 /** Turns a snapshot of the cluster into the list of phases that makes it match its file. */
 import { extractClusterWideBlocks } from "../../../config/with-blocks.ts";
 import { changesClusterContent } from "../../../diff/cluster-content.ts";
+import type { Finding } from "../../../lib/core/finding.ts";
+import { planApplicationPhases } from "../../applications/phases.ts";
 import { type NodeSnapshot, formatLabels, restartsController, runsControlPlane } from "../../engine/model.ts";
 import type { NodeChange, RollingChangePhase } from "../../engine/rolling-change.ts";
 import {
@@ -11,6 +13,7 @@ import {
   type PlannedMachine,
   isController,
   needsFirstBoot,
+  problemFromError,
 } from "../model.ts";
 import { lintGrowth, listGrowingControllers, takesPartInGrowth, withGrowth } from "./grow.ts";
 import { changesOnlyNode, updateKubernetesNodes } from "./labels.ts";
@@ -56,6 +59,8 @@ export function planCluster(found: ClusterSnapshot): ClusterPlan {
   ];
   const problems = [
     ...snapshot.problems,
+    // A plan that resets or moves machines leaves the applications to the next one.
+    ...(nextPlan === "move" || nextPlan === "reset" ? [] : listApplicationProblems(snapshot)),
     ...[lintCluster, lintGrowth, lintRestore, lintSpace].flatMap((lint) => lint(snapshot)),
   ];
   const planOf = (...phases: readonly ApplyPhase[]): ClusterPlan => ({
@@ -84,6 +89,9 @@ function findReasonToPlanAgain({
   if (!members.ok && request.remove.size + request.replace.size > 0) return "members-unknown";
   return isUnfinished === true ? "unfinished" : undefined;
 }
+
+const listApplicationProblems = ({ applications = [] }: ClusterSnapshot): readonly Finding[] =>
+  applications.flatMap(({ problems }) => problems.map(problemFromError));
 
 const isEtcdMember = ({ member }: Departure): boolean => member?.isController === true;
 
@@ -181,10 +189,15 @@ function toNodeChanges(
 }
 
 function changeMachinesInService(snapshot: ClusterSnapshot): readonly ApplyPhase[] {
+  const { applications = [], request } = snapshot;
+  const data = planApplicationPhases(applications, listStayingControllers(snapshot), request.command);
+  const shared = [data.restore, changeSharedSettings(snapshot), data.start];
   const interim = planInterimDocuments(snapshot);
-  return interim === undefined
-    ? [changeSharedSettings(snapshot), withGrowth(snapshot, changeDocuments(snapshot))]
-    : [changeDocuments(snapshot, interim), changeSharedSettings(snapshot)];
+  const changes =
+    interim === undefined
+      ? [...shared, withGrowth(snapshot, changeDocuments(snapshot))]
+      : [changeDocuments(snapshot, interim), ...shared];
+  return [data.giveUp, data.copy, ...changes];
 }
 
 function changeSharedSettings(snapshot: ClusterSnapshot): ApplyPhase {

@@ -8,6 +8,7 @@ import { KUBELET_CERTIFICATE_ROUTES } from "./kubelet-certificate.ts";
 import { ARRAY_START_ROUTES } from "./array-start.ts";
 import { AWAITED_RESTORE_ROUTES } from "./awaited-restore.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
+import { APPLICATION_CHANGE_ROUTES } from "./application-changes.ts";
 import { VOLUME_BACKUP_ROUTES } from "./volume-backup.ts";
 import { BACKUP_STORE_UPLOADER_ROUTES } from "./backup-store.ts";
 import { BASELINE_ROUTES } from "./baseline.ts";
@@ -93,6 +94,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...HA_PASSWORD_ROUTES,
   ...OVERLAY_KEY_ROUTES,
   ...VOLUME_BACKUP_ROUTES,
+  ...APPLICATION_CHANGE_ROUTES,
   ...BACKUP_ROUTES,
   ...RESET_ROUTES,
   ...RESTORE_ROUTES,
