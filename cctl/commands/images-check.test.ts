@@ -76,3 +76,42 @@ test("explains that a pipe cannot be checked", async () => {
   const { status, err } = await cctl("images", "check", pipe);
   expect([status, err]).toEqual([1, expect.stringMatching(/is a pipe.*save the bundle to a file/s)]);
 });
+
+const WEB = "example.net/shop/web";
+const saveWithDocker = (...tags: string[]) => packArchive(dockerArchiveFiles({ tags }));
+
+/** Returns an OCI layout with one image. DIGEST in a name stands for the image's digest. */
+function saveAsOci(...names: string[]): Buffer {
+  const { addImage, pack } = createOciLayout();
+  const { manifest } = addImage("linux/amd64");
+  const annotate = (name: string) => ({ "io.containerd.image.name": name.replace("DIGEST", manifest.digest) });
+  return pack(...names.map((name) => ({ ...manifest, annotations: annotate(name) })));
+}
+
+const OTHER_DIGEST = `sha256:${"1".repeat(64)}`;
+
+// containerd 2.3.3 and its CRI find an image by exactly those names that are not `no-tag` here, and by crane's tag.
+test.each([
+  ["podman save without -m", saveWithDocker("db:1", `${WEB}:1`), 0, "shared-image shared-image", "podman save -m"],
+  ["crane pull by digest", saveWithDocker(`${WEB}:i-was-a-digest`), 1, "no-tag", "NAME@sha256:DIGEST"],
+  ["ctr export by tag and digest", saveAsOci(`${WEB}:1@DIGEST`), 1, "no-tag", "NAME@sha256:DIGEST"],
+  ["a tag next to a tag with a digest", saveAsOci(`${WEB}:1`, `${WEB}:1@DIGEST`), 0, "ok no-tag", "by neither"],
+  ["a short name next to a full one", saveAsOci(`${WEB}:1`, "web:1"), 0, "ok no-tag", "full name"],
+  ["the digest of another image", saveAsOci(`${WEB}@${OTHER_DIGEST}`), 0, "other-digest", "another image"],
+  ["k0s airgap bundle-artifacts", saveAsOci(`${WEB}:1@DIGEST`, `${WEB}:1`, `${WEB}@DIGEST`), 0, "ok ok ok", /^$/],
+  ["a digest in Docker's format", saveWithDocker(`${WEB}:1@${OTHER_DIGEST}`), 0, "ok", /^$/],
+  [
+    "a second tag and a second registry",
+    saveWithDocker(`${WEB}:1`, `${WEB}:2`, "depot:5000/web:1"),
+    0,
+    "ok ok ok",
+    /^$/,
+  ],
+])("reports what a pod gets from each name: %s", async (_, bundle, exitCode, statuses, message) => {
+  const { status, out, err } = await check(bundle);
+  const found = [...out.matchAll(/linux\/amd64 +(\S+)$/gm)].map(([, word]) => word).join(" ");
+  expect([status, found]).toEqual([exitCode, statuses]);
+  expect(err).toMatch(message);
+  const isUsable = exitCode === 0;
+  expect(JSON.parse((await check(bundle, "-o", "json")).out)).toMatchObject({ isUsable, images: [{ isUsable }] });
+});

@@ -5,8 +5,15 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type ByteStream, StreamError, unwrapOrThrowStreamError } from "../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { formatSize } from "../../lib/core/size.ts";
-import { checkImageArchive, describeImageDefects, unusableBundleError } from "../../lib/images/check.ts";
+import {
+  checkImageArchive,
+  describeImageDefects,
+  explainNoImageForPods,
+  findNameDefect,
+  unusableBundleError,
+} from "../../lib/images/check.ts";
 import type { BundledImage, ImageArchiveReport } from "../../lib/images/model.ts";
+import { findNameProblem } from "../../lib/images/names.ts";
 import { decompressZstdWithWasm } from "../../lib/images/zstd-wasm.ts";
 import { imageBundleTooLargeFailure, MAX_IMAGE_BUNDLE_BYTES } from "../../lib/images/bundle.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
@@ -77,15 +84,19 @@ async function check(
   const sized = await refuseOversizedBundle(context, file);
   const report = sized.ok ? await checkBundleFile(context, file, architecture) : sized;
   if (!report.ok) return report;
-  const { defect, images, ...facts } = report.value;
-  if (context.output === "text") context.io.out(formatReport(file, architecture, report.value));
+  const { defect: _, images, ...facts } = report.value;
+  const defect = explainNoImageForPods(report.value);
+  if (context.output === "text") context.io.out(formatReport(file, architecture, report.value, defect));
   else
     printJsonOrYaml(context, {
       file,
       ...facts,
       architecture,
       ...describeUsability(defect),
-      images: images.map(({ defect: own, ...image }) => ({ ...image, ...describeUsability(own) })),
+      images: images.map(({ defect: own, ...image }) => ({
+        ...image,
+        ...describeUsability(own ?? findNameDefect(image)),
+      })),
     });
   if (defect !== undefined) return err(unusableBundleError(file, defect));
   warnAboutUnusableImages(context, images);
@@ -95,14 +106,24 @@ async function check(
 const describeUsability = (defect: AppError | undefined) =>
   defect === undefined ? { isUsable: true } : { isUsable: false, reason: defect.code, error: defect.message };
 
-function formatReport(file: string, architecture: string, report: ImageArchiveReport): string {
-  const { sha256, sizeBytes, compression, tarBytes, images, defect } = report;
-  const rows = images.flatMap(({ names, platforms, defect: own }) =>
-    (names.length === 0 ? ["<none>"] : names).map((name) => [name, platforms.join(",") || "-", own?.code ?? "ok"]),
+function formatReport(
+  file: string,
+  architecture: string,
+  report: ImageArchiveReport,
+  defect: AppError | undefined,
+): string {
+  const { sha256, sizeBytes, compression, tarBytes, images } = report;
+  const rows = images.flatMap((image) =>
+    (image.names.length === 0 ? ["<none>"] : image.names).map((name) => [
+      name,
+      image.platforms.join(",") || "-",
+      (image.defect ?? findNameProblem(image, name))?.code ?? "ok",
+    ]),
   );
   const table = rows.length === 0 ? "" : formatAlignedTable(["IMAGE", "PLATFORMS", "STATUS"], rows);
   if (defect !== undefined) return table;
   const packing = compression === "none" ? "" : `, ${compression}, ${formatSize(tarBytes)} decompressed`;
-  const verdict = `${escapeControlChars(file)} (${formatSize(sizeBytes)}${packing}) is a usable image bundle for ${architecture}`;
+  const caveat = images.some(({ nameProblems }) => nameProblems) ? ", but some of its names need attention" : "";
+  const verdict = `${escapeControlChars(file)} (${formatSize(sizeBytes)}${packing}) is a usable image bundle for ${architecture}${caveat}`;
   return `${verdict}\nsha256: ${sha256}\n${table}`;
 }

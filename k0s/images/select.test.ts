@@ -10,6 +10,7 @@ function nodeOf(text: string): ImageConsumer {
 }
 
 const single = (spec: object): ImageConsumer => nodeOf(`role: single\nk0s: {patch: {spec: ${JSON.stringify(spec)}}}`);
+const named = (...names: string[]) => names.map((name) => ({ name }));
 const BASE = "pause kube-proxy coredns metrics-server";
 const HA = "cluster: {endpoint: 192.0.2.9}\nha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: k3Jx9qLm}";
 
@@ -42,9 +43,9 @@ test("applies the patch's repository, images and versions, and keeps an image th
 
 test("finds an image of Docker Hub under the short name that docker save gives it", () => {
   const node = single({ images: { coredns: { image: "docker.io/coredns/coredns", version: "2" } } });
-  expect(describeMissingK0sImages(SAMPLE_K0S_IMAGES, node, SAMPLE_K0S_IMAGES)).toContain("coredns/coredns:2");
+  expect(describeMissingK0sImages(SAMPLE_K0S_IMAGES, node, named(...SAMPLE_K0S_IMAGES))).toContain("coredns/coredns:2");
   expect(
-    describeMissingK0sImages(SAMPLE_K0S_IMAGES, node, [...SAMPLE_K0S_IMAGES, "coredns/coredns:2"]),
+    describeMissingK0sImages(SAMPLE_K0S_IMAGES, node, named(...SAMPLE_K0S_IMAGES, "coredns/coredns:2")),
   ).toBeUndefined();
 });
 
@@ -53,6 +54,15 @@ test.each([
   ["a mirror", "registries: [{host: quay.io, mirrors: ['https://depot.example.net']}]", false],
   ["a registry of its own", "k0s: {patch: {spec: {images: {repository: depot.example.net}}}}", false],
 ])("with bundles for applications only, warns only if the site names no other source: %s", (_, text, isWarned) => {
-  const warning = describeMissingK0sImages(SAMPLE_K0S_IMAGES, nodeOf(`role: single\n${text}`), ["shop:1"]);
+  const warning = describeMissingK0sImages(SAMPLE_K0S_IMAGES, nodeOf(`role: single\n${text}`), named("shop:1"));
   expect(warning !== undefined).toBe(isWarned);
+});
+
+test("an image that the patch pins by digest is found only under that digest", () => {
+  const [name, digest] = ["quay.io/k0sproject/coredns", `sha256:${"1".repeat(64)}`];
+  const node = single({ images: { coredns: { version: `2@${digest}` } } });
+  const check = (added: string) =>
+    describeMissingK0sImages(SAMPLE_K0S_IMAGES, node, named(...SAMPLE_K0S_IMAGES, added));
+  expect(check(`${name}:2`)).toContain(`${name}:2@${digest}`);
+  expect(check(`${name}@${digest}`)).toBeUndefined();
 });

@@ -1,6 +1,8 @@
 /** Selects the images of k0s that a node needs, and compares them with the images in its bundles. */
 import type { Document } from "../../config/document.ts";
 import { getValueAtPath } from "../../config/path.ts";
+import type { BundledName } from "../../lib/images/model.ts";
+import { formatNameProblem, toLookupName, withoutImageTag } from "../../lib/images/names.ts";
 import { buildClusterConfig } from "../cluster-config.ts";
 
 /** A node that runs pods, and the `spec` of its cluster's k0s configuration. */
@@ -53,13 +55,12 @@ const COMPONENTS: Readonly<Record<string, Component>> = {
   traefik: { setting: `${BALANCER}.traefik.image`, isUsed: usesBalancer("Traefik") },
 };
 
-export const withoutImageTag = (image: string): string => image.replace(/(:[^:/@]+)?(@.*)?$/, "");
-
 /** The first part of a name is a registry only if it looks like a host. */
 const findRegistry = (image: string): string | undefined => /^(localhost|[^/]*[.:][^/]*)\//.exec(image)?.[1];
 
-/** Drops a digest, and the parts of a name on Docker Hub that `docker save` omits. */
-const normalizeImage = (image: string): string => image.replace(/^docker\.io\/(library\/)?|@.*/g, "");
+/** Drops the tag before a digest, and the parts of a name on Docker Hub that `docker save` omits. */
+const normalizeImage = (image: string): string =>
+  toLookupName(image).replace(/^(index\.)?docker\.io\/(library\/)?/, "");
 
 function moveToRepository(name: string, repository: string | undefined): string {
   if (repository === undefined || name.startsWith(repository)) return name;
@@ -86,6 +87,8 @@ export function selectK0sImages(k0sImages: readonly string[], node: ImageConsume
 export interface K0sImageComparison {
   /** The needed images that are in no bundle, except for those that the node pulls from a mirror in `registries`. */
   readonly missing: readonly string[];
+  /** Says why an image is among `missing` although a bundle has its name. */
+  readonly causes: readonly string[];
   /**
    * True if the node depends on its bundles for k0s's images: they hold one of them in some version, or pulls are
    * forbidden. Otherwise the bundles are for applications only.
@@ -93,21 +96,31 @@ export interface K0sImageComparison {
   readonly isOffline: boolean;
 }
 
+/** `bundled` is in the order of the imports, of which the last one gets a name. */
 export function compareK0sImages(
   k0sImages: readonly string[],
   node: ImageConsumer,
-  bundled: readonly string[],
+  bundled: readonly BundledName[],
 ): K0sImageComparison {
   const needed = selectK0sImages(k0sImages, node);
-  const present = new Set(bundled.map(normalizeImage));
-  const presentNames = new Set([...present].map(withoutImageTag));
+  // A name that no pod finds does not replace one that works.
+  const findable = bundled.filter(({ problem }) => problem?.code !== "no-tag");
+  const byName = new Map([...bundled, ...findable].map((each) => [normalizeImage(each.name), each]));
+  const presentNames = new Set([...byName.keys()].map(withoutImageTag));
   const mayPull = readText(node, "spec.images.default_pull_policy") !== "Never";
   const mirrored = (node.document.registries ?? []).flatMap(({ host, mirrors = [] }) =>
     mirrors.length > 0 ? host : [],
   );
   const isMirrored = (image: string): boolean => mayPull && mirrored.includes(findRegistry(image) ?? "docker.io");
+  const missing = needed.filter((image) => {
+    const found = byName.get(normalizeImage(image));
+    // A node does not pull an image if it has another one under that name.
+    return found === undefined || found.problem?.code === "no-tag" ? !isMirrored(image) : found.problem !== undefined;
+  });
+  const problems = missing.flatMap((image) => byName.get(normalizeImage(image))?.problem ?? []);
   return {
-    missing: needed.filter((image) => !present.has(normalizeImage(image)) && !isMirrored(image)),
+    missing,
+    causes: [...new Set(problems)].map(formatNameProblem),
     isOffline: !mayPull || needed.some((image) => presentNames.has(withoutImageTag(normalizeImage(image)))),
   };
 }
@@ -116,10 +129,11 @@ export function compareK0sImages(
 export function describeMissingK0sImages(
   k0sImages: readonly string[],
   node: ImageConsumer,
-  bundled: readonly string[],
+  bundled: readonly BundledName[],
 ): string | undefined {
-  const { missing, isOffline } = compareK0sImages(k0sImages, node, bundled);
+  const { missing, causes, isOffline } = compareK0sImages(k0sImages, node, bundled);
   const hasOwnRegistry = readText(node, "spec.images.repository") !== undefined;
   if (missing.length === 0 || (hasOwnRegistry && !isOffline)) return undefined;
-  return `k0s needs images that are in no image bundle: ${missing.join(", ")}; unless the node can pull them, add a bundle that has them`;
+  const warning = `k0s needs images that are in no image bundle: ${missing.join(", ")}; unless the node can pull them, add a bundle that has them`;
+  return [warning, ...causes].join("; ");
 }

@@ -13,6 +13,7 @@ import {
 } from "./decompress.ts";
 import { bundleDefects } from "./defects.ts";
 import type { BundledImage, ImageArchiveReport, ZstdDecompressor } from "./model.ts";
+import { formatNameProblem } from "./names.ts";
 import { formatImageName, resolveImages } from "./resolve.ts";
 import { scanImageArchive } from "./scan.ts";
 
@@ -93,10 +94,34 @@ function explainNoUsableImage(images: readonly BundledImage[]): AppError | undef
     : { ...first.defect, message: `none of its ${images.length} images can run`, details: lines };
 }
 
-/** Returns a line for each unusable image. A long list is shortened. */
+/**
+ * Returns the defect of an image that a node can run, but that no pod finds by any of its names. Such a defect is no
+ * reason to refuse a bundle, because a node that has accepted the bundle must accept it again, as in a restore.
+ */
+export function findNameDefect(image: BundledImage): AppError | undefined {
+  const unfindable = (image.nameProblems ?? []).filter(({ code }) => code === "no-tag");
+  const [first] = unfindable;
+  return first === undefined || unfindable.length < image.names.length
+    ? undefined
+    : appError("no-tag", first.message, { hint: first.hint });
+}
+
+/** Returns the reason why pods get none of a bundle's images, even if a node would accept the bundle. */
+export const explainNoImageForPods = ({ defect, images }: ImageArchiveReport): AppError | undefined =>
+  defect ??
+  explainNoUsableImage(
+    images.map((image) => {
+      const nameDefect = findNameDefect(image);
+      return nameDefect === undefined ? image : { ...image, defect: nameDefect };
+    }),
+  );
+
+/** Returns a line for each unusable image and each problem with a name. A long list is shortened. */
 export function describeImageDefects(images: readonly BundledImage[]): readonly string[] {
   const lines = images.flatMap((image) =>
-    image.defect ? [`image ${formatImageName(image)}: ${image.defect.message}`] : [],
+    image.defect
+      ? [`image ${formatImageName(image)}: ${image.defect.message}`]
+      : (image.nameProblems ?? []).map(formatNameProblem),
   );
   return lines.length <= MAX_LISTED_DEFECTS
     ? lines

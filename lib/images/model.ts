@@ -25,12 +25,27 @@ export interface ScannedArchive {
   readonly isEndMarkerMissing: boolean;
 }
 
+/** Names by which a pod gets no image (`no-tag`), or possibly the wrong one. */
+export interface ImageNameProblem {
+  readonly names: readonly string[];
+  readonly code: "no-tag" | "shared-image" | "other-digest";
+  readonly message: string;
+  readonly hint: string;
+}
+
+export interface BundledName {
+  readonly name: string;
+  readonly problem?: ImageNameProblem;
+}
+
 export interface BundledImage {
   readonly names: readonly string[];
   /** The platforms whose manifests are in the bundle, such as `linux/amd64`. */
   readonly platforms: readonly string[];
   /** The reason why a node cannot run this image. Absent if it can. */
   readonly defect?: AppError;
+  /** Absent if there are none, or if the image has a defect. */
+  readonly nameProblems?: readonly ImageNameProblem[];
 }
 
 export interface ImageArchiveReport {

@@ -6,6 +6,7 @@ import type { AppError } from "../core/app-error.ts";
 import { err, ok, type Result } from "../core/result.ts";
 import { bundleDefects } from "./defects.ts";
 import type { ArchiveBlob, BundledImage, ScannedArchive } from "./model.ts";
+import { findImageNameProblems, isFullName } from "./names.ts";
 import type { Descriptor, DockerImageEntry } from "./parse.ts";
 import { formatPlatform, rankPlatform } from "./platform.ts";
 
@@ -30,8 +31,11 @@ export function resolveImages(archive: ScannedArchive, architecture: string): Re
   );
 }
 
-const withDefect = (image: BundledImage, defect: AppError | undefined): BundledImage =>
-  defect === undefined ? image : { ...image, defect };
+function withProblems(image: BundledImage, defect: AppError | undefined, ociDigest?: string): BundledImage {
+  if (defect !== undefined) return { ...image, defect };
+  const nameProblems = findImageNameProblems(image.names, ociDigest);
+  return nameProblems.length === 0 ? image : { ...image, nameProblems };
+}
 
 function resolveDockerArchive(
   { files, symlinks }: ScannedArchive,
@@ -63,13 +67,10 @@ function resolveDockerArchive(
       if (diffIds.length > layers.length) return bundleDefects.missing("layer", diffIds[layers.length] ?? "");
       return changed === undefined ? undefined : bundleDefects.corrupt(`layer ${changed} does not match its digest`);
     };
-    images.push(withDefect(image, findDefect()));
+    images.push(withProblems(image, findDefect()));
   }
   return ok(images);
 }
-
-export const listUsableImageNames = (images: readonly BundledImage[]): readonly string[] =>
-  images.flatMap(({ names, defect }) => (defect === undefined ? names : []));
 
 export const formatImageName = ({ names }: Pick<BundledImage, "names">): string => names[0] ?? "<none>";
 
@@ -79,13 +80,6 @@ const isAttachment = ({ platform, annotations }: Descriptor): boolean =>
 
 const nameOf = ({ annotations }: Descriptor): string =>
   annotations?.["io.containerd.image.name"] || annotations?.["org.opencontainers.image.ref.name"] || "";
-
-/**
- * containerd stores a name from an OCI layout as it is, but expands a pod's `nginx` to `docker.io/library/nginx:latest`
- * before it looks for the image. A shorter name in the bundle therefore never matches.
- */
-const isFullName = (name: string): boolean =>
-  /^(localhost|[^/]*[.:A-Z][^/]*)\/.+[:@]/.test(name) && !/^docker\.io\/[^/]+$|^index\.docker\.io\//.test(name);
 
 function resolveOciLayout({ files }: ScannedArchive, architecture: string): ResolvedImages {
   const index = files.get("index.json");
@@ -101,9 +95,10 @@ function resolveOciLayout({ files }: ScannedArchive, architecture: string): Reso
   return ok(
     [...targets.values()].map(({ descriptor, names }) => {
       const image = { names, platforms: listPresentPlatforms(blobs, descriptor) };
-      if (names.length === 0) return withDefect(image, bundleDefects.noTag());
-      if (!names.some(isFullName)) return withDefect(image, bundleDefects.incompleteName());
-      return withDefect(image, findOciImageDefect({ blobs, files, architecture }, descriptor, image.platforms));
+      if (names.length === 0) return withProblems(image, bundleDefects.noTag());
+      if (!names.some(isFullName)) return withProblems(image, bundleDefects.incompleteName());
+      const defect = findOciImageDefect({ blobs, files, architecture }, descriptor, image.platforms);
+      return withProblems(image, defect, descriptor.digest);
     }),
   );
 }

@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import { sha256Of } from "../core/sha256.ts";
 import { createOciLayout, dockerArchiveFiles, packArchive } from "../../test/support/fake-images.ts";
-import { listUsableImageNames, resolveImages } from "./resolve.ts";
+import { listBundledNames } from "./names.ts";
+import { resolveImages } from "./resolve.ts";
 import { skimImageArchive } from "./scan.ts";
 
 const NAME = "example.net/shop:1";
@@ -28,6 +29,6 @@ test.each([
     return chunk;
   });
   const images = resolveImages(scanned, "amd64");
-  expect(images.ok && listUsableImageNames(images.value)).toEqual([NAME]);
+  expect(images.ok && listBundledNames(images.value)).toEqual([{ name: NAME }]);
   expect(readBytes).toBeLessThan(layer.length / 10);
 });

@@ -7,7 +7,6 @@ import {
   compareK0sImages,
   describeMissingK0sImages,
   type ImageConsumer,
-  withoutImageTag,
 } from "../../k0s/images/select.ts";
 import { deepMergeK0sConfig } from "../../k0s/merge.ts";
 import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
@@ -16,25 +15,29 @@ import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-er
 import { streamErrorToResult, unwrapOrThrowStreamError } from "../../lib/core/byte-stream.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { listUsableImageNames, resolveImages } from "../../lib/images/resolve.ts";
+import type { BundledName } from "../../lib/images/model.ts";
+import { listBundledNames, withoutImageTag } from "../../lib/images/names.ts";
+import { resolveImages } from "../../lib/images/resolve.ts";
 import { skimImageArchive } from "../../lib/images/scan.ts";
 import { readNodeArchitecture } from "./verify.ts";
 
-/** Lists the images that k0s imports on this node. A file that is not an image archive has none. */
-export async function listBundledImages(host: Host): Promise<Result<readonly string[], AppError>> {
+/** Lists the images that k0s imports on this node, in the order of the imports. A file that is not an image archive has none. */
+export async function listBundledImages(host: Host): Promise<Result<readonly BundledName[], AppError>> {
   const listed = await host.files.list(K0S_IMAGES_DIR);
   if (!listed.ok) return listed.error.code === "ENOENT" ? ok([]) : listed;
   const architecture = await readNodeArchitecture(host);
-  const names: string[] = [];
-  // The links that order the imports (order.ts) point to files in this directory.
-  for (const path of listed.value.filter((name) => !name.startsWith("~")).map((name) => `${K0S_IMAGES_DIR}/${name}`)) {
+  const names: BundledName[] = [];
+  // The links that order the imports (order.ts) point to files in this directory, and only a file's last import counts.
+  const imports = listed.value.toSorted().map((name) => name.replace(/^~\d{9}-/, ""));
+  const files = imports.filter((name, at) => at === imports.lastIndexOf(name) && listed.value.includes(name));
+  for (const path of files.map((name) => `${K0S_IMAGES_DIR}/${name}`)) {
     const scanned = await skimImageArchive(async (offset, length) =>
       unwrapOrThrowStreamError(await host.large.readAt(path, offset, length)),
     ).then(ok, streamErrorToResult);
     if (!scanned.ok && /^E(?!ISDIR|NOENT)/.test(scanned.error.code))
       return fail("images", `failed to read the image bundle ${path}`, { cause: scanned.error });
     const images = scanned.ok ? resolveImages(scanned.value, architecture) : scanned;
-    if (images.ok) names.push(...listUsableImageNames(images.value));
+    if (images.ok) names.push(...listBundledNames(images.value));
   }
   return ok(names);
 }
@@ -46,12 +49,12 @@ export async function listBundledImages(host: Host): Promise<Result<readonly str
 export async function readImageConsumer(
   host: Host,
   document: Document,
-  bundled: readonly string[],
+  bundled: readonly BundledName[],
 ): Promise<ImageConsumer> {
   const spec = buildClusterSpec(document);
   if (document.role !== "worker") return { document, spec };
   const { balancer, pauseImage } = await readCachedImageSettings(host);
-  const names = bundled.map(withoutImageTag);
+  const names = bundled.map(({ name }) => withoutImageTag(name));
   const cached = getValueAtPath(pauseImage, ["image"]);
   const pause = typeof cached === "string" ? cached : names.findLast((name) => name.endsWith("/k0sproject/pause"));
   const repository = /^(?!quay\.io\/k0sproject\/)(.+)\/k0sproject\/pause$/.exec(pause ?? "")?.[1];

@@ -3,7 +3,7 @@ import { stringify } from "yaml";
 import workerConfig from "../../k0s/testdata/worker-config.json";
 import { RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import { SAMPLE_K0S_IMAGES, sampleBundleOf } from "../../test/support/fake-images.ts";
+import { dockerArchiveFiles, packArchive, SAMPLE_K0S_IMAGES, sampleBundleOf } from "../../test/support/fake-images.ts";
 import {
   LOCAL_UPGRADE_REQUEST,
   OLD_RELEASE,
@@ -112,4 +112,27 @@ test("a worker with a custom CNI needs kube-proxy only if its bundles have had i
   expect(await node.stage(NEXT)).toBeUndefined();
   addBundle(node, SAMPLE_K0S_IMAGES);
   expect((await node.stage(NEXT))?.details).toEqual([PROXY]);
+});
+
+const SAVED_WITHOUT_M = packArchive(dockerArchiveFiles({ tags: NEXT.k0sImages ?? [] })).toString();
+const SHARED_IMAGE_REFUSAL = { code: "missing-images", details: [PROXY, expect.stringContaining("podman save -m")] };
+
+test("refuses a release if the only bundle has one image under all of k0s's names", async () => {
+  const node = createNode([]);
+  node.host.put("/var/lib/k0s/images/podman.tar", SAVED_WITHOUT_M);
+  expect(await node.upgrade(NEXT)).toMatchObject(SHARED_IMAGE_REFUSAL);
+});
+
+test("the bundle that is imported last decides whether a name gives the right image", async () => {
+  const node = createNode(NEXT.k0sImages ?? []);
+  node.host.put("/var/lib/k0s/images/podman.tar", SAVED_WITHOUT_M);
+  expect(await node.upgrade(NEXT)).toMatchObject(SHARED_IMAGE_REFUSAL);
+  const { path } = sampleBundleOf(NEXT.k0sImages ?? []);
+  await node.host.files.symlink(path, path.replace("images/", "images/~500000001-"));
+  expect(await node.upgrade(NEXT)).toBeUndefined();
+});
+
+test("a name with a tag and a digest does not provide the image of that tag", async () => {
+  const node = createNode([...SAMPLE_K0S_IMAGES, `${PROXY}@sha256:${"1".repeat(64)}`]);
+  expect(await node.upgrade(NEXT)).toMatchObject({ code: "missing-images", details: [PROXY] });
 });

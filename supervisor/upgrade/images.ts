@@ -32,14 +32,14 @@ export async function checkReleaseImages(
   if (bundled.value.length === 0) return ok(undefined);
   if (to.k0sImages === undefined) return ok(`${unchecked}, because release ${to.version} does not list them`);
   const node = await readImageConsumer(host, document, bundled.value);
-  const { missing, isOffline } = compareK0sImages(to.k0sImages, node, bundled.value);
+  const { missing, causes, isOffline } = compareK0sImages(to.k0sImages, node, bundled.value);
   // The upgrade changes nothing about an image that the running k0s needs too.
   const current = selectK0sImages(from.k0sImages ?? [], node);
   const added = missing.filter((image) => !current.includes(image));
   if (added.length === 0) return ok(undefined);
   if (!isOffline || allowMissingImages) return ok(`the node must pull these images: ${added.join(", ")}`);
   return fail("missing-images", `k0s ${to.k0sVersion} needs images that are in none of this node's image bundles`, {
-    details: [added.join(", ")],
+    details: [added.join(", "), ...causes],
     hint: `upload the airgap bundle of k0s ${to.k0sVersion} with \`cctl images push NODE FILE\`; ${OVERRIDE_HINT}`,
   });
 }

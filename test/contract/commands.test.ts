@@ -6,7 +6,7 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { withoutImageTag } from "../../k0s/images/select.ts";
+import { withoutImageTag } from "../../lib/images/names.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { SAMPLE_K0S_IMAGES } from "../support/fake-images.ts";
 import { usesRealK0s, createK0sUnderTest } from "./program.ts";

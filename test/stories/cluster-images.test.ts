@@ -106,3 +106,17 @@ test("the plan is refused if the disk cannot hold the bundle", async () => {
   expect([refused.status, site.log]).toEqual([1, []]);
   expect(refused.all).toMatch(/not enough space in \/var on w1[^]*image bundle shop/);
 });
+
+test("the plan warns about a bundle that gives a pod no image, and the machine still accepts it", async () => {
+  for (const [name, action] of [
+    ["new", "join the cluster"],
+    ["running", "change"],
+  ] as const) {
+    const crane = { ...sampleBundleOf([`${name}:i-was-a-digest`]), name };
+    putBundle(`${name}.tar`, crane);
+    const applied = await apply([crane]);
+    expect(applied.status, applied.all).toBe(0);
+    expect(applied.all).toMatch(new RegExp(`w1 .*: ${action}\n[^]*image ${name}:i-was-a-digest: crane replaced`));
+  }
+  expect(await listBundles(K0S_IMAGES_DIR)).toContain("running");
+});

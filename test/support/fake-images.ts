@@ -98,9 +98,16 @@ export const SAMPLE_K0S_IMAGES: readonly string[] = readFileSync(
   .trimEnd()
   .split("\n");
 
-/** Returns a bundle with images of these names. */
+/** Returns a bundle with one image for each of these names. */
 export function sampleBundleOf(tags: readonly string[], architecture = "amd64") {
-  const content = packArchive(dockerArchiveFiles({ tags, architecture })).toString();
+  const { "config.json": config, ...files } = dockerArchiveFiles({ architecture });
+  const configs = tags.map((tag, at) => [`${at}.json`, JSON.stringify({ ...JSON.parse(config), author: tag })]);
+  const entries = tags.map((tag, at) => ({ Config: `${at}.json`, RepoTags: [tag], Layers: ["one/layer.tar"] }));
+  const content = packArchive({
+    ...files,
+    ...Object.fromEntries(configs),
+    "manifest.json": JSON.stringify(entries),
+  }).toString();
   const sha256 = sha256Of(content);
   return { name: "k0s", content, sha256, path: `/var/lib/k0s/images/k0s-${sha256}.tar` };
 }

@@ -2,10 +2,11 @@
 import { join } from "node:path";
 import { buildClusterSpec, describeMissingK0sImages } from "../../../k0s/images/select.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import type { Finding } from "../../../lib/core/finding.ts";
 import { collectResults, err, ok } from "../../../lib/core/result.ts";
 import { type ImageBundle, isSameImageBundle, listImageBundlesToUpload } from "../../../lib/images/bundle.ts";
-import { unusableBundleError } from "../../../lib/images/check.ts";
-import { listUsableImageNames } from "../../../lib/images/resolve.ts";
+import { describeImageDefects, unusableBundleError } from "../../../lib/images/check.ts";
+import { listBundledNames } from "../../../lib/images/names.ts";
 import { type BundleFile, bundleNameFromPath } from "../../actions/push-images.ts";
 import { DEFAULT_ARCHITECTURE, checkBundleFile } from "../../commands/images-check.ts";
 import type { Known } from "../../engine/model.ts";
@@ -33,7 +34,11 @@ export async function findImageBundles(
     const found = await Promise.all(missing.map((bundle) => findBundleFile(session, one, bundle, architecture)));
     const files = found.flatMap((file) => (file.ok ? file.value : []));
     return ok({
-      ...withK0sImageWarning(one, files, machines),
+      ...withImageWarnings(one, [
+        // Without the machine's architecture, an image that seems unusable may be the right one.
+        ...(architecture === undefined ? [] : files.flatMap(warnAboutBundle)),
+        ...warnAboutK0sImages(one, files, machines),
+      ]),
       bundles: files,
       problems: [...one.problems, ...found.flatMap((file) => (file.ok ? [] : problemFromError(file.error)))],
     });
@@ -41,22 +46,38 @@ export async function findImageBundles(
   return collectResults(planned);
 }
 
-/** Adds k0s's missing images to the plan of a first boot. If cctl has not read all bundles, the machine reports them. */
-function withK0sImageWarning(
+function withImageWarnings(one: PlannedMachine, messages: readonly string[]): PlannedMachine {
+  const { answer } = one;
+  if (answer === undefined || messages.length === 0) return one;
+  const added = messages.map((message): Finding => ({
+    severity: "warning",
+    code: "missing-images",
+    path: "images",
+    message,
+  }));
+  const { firstBoot, warnings } = answer;
+  return firstBoot === undefined
+    ? { ...one, answer: { ...answer, warnings: [...warnings, ...added] } }
+    : { ...one, answer: { ...answer, firstBoot: { ...firstBoot, warnings: [...firstBoot.warnings, ...added] } } };
+}
+
+const warnAboutBundle = ({ name, images }: BundleFile): readonly string[] =>
+  describeImageDefects(images).map((line) => `image bundle ${name}: ${line}`);
+
+/** Names k0s's missing images before a first boot. If cctl has not read all bundles, the machine reports them. */
+function warnAboutK0sImages(
   one: PlannedMachine,
   files: readonly BundleFile[],
   machines: readonly PlannedMachine[],
-): PlannedMachine {
+): readonly string[] {
   const { answer, document } = one;
   const firstBoot = answer?.firstBoot;
   const controller = [one, ...machines].find((each) => each.document.role !== "worker");
-  if (!answer || !firstBoot?.k0sImages || !controller || files.length !== document.images?.length) return one;
+  if (!firstBoot?.k0sImages || !controller || files.length !== document.images?.length) return [];
   const node = { document, spec: buildClusterSpec(controller.document) };
-  const bundled = listUsableImageNames(files.flatMap(({ images }) => images));
+  const bundled = listBundledNames(files.flatMap(({ images }) => images));
   const message = describeMissingK0sImages(firstBoot.k0sImages, node, bundled);
-  if (message === undefined) return one;
-  const warning = { severity: "warning", code: "missing-images", path: "images", message } as const;
-  return { ...one, answer: { ...answer, firstBoot: { ...firstBoot, warnings: [...firstBoot.warnings, warning] } } };
+  return message === undefined ? [] : [message];
 }
 
 function listNewBundles({ action, document, current }: PlannedMachine): readonly ImageBundle[] {
