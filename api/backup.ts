@@ -45,6 +45,7 @@ export interface BackupsAnswer {
  * backups.
  */
 export interface BackupStanding {
+  /** `backup.schedule`, which is in UTC unless it names a zone. */
   readonly schedule: string;
   /** The most recent backup that was written to every destination and read back from each. */
   readonly good?: {

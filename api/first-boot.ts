@@ -89,6 +89,8 @@ export interface FirstBootPlan {
   readonly k0s?: K0sChange;
   /** Every image that the machine's k0s can use. Present if the document has `images`, except on older nodes. */
   readonly k0sImages?: readonly string[];
+  /** Says when the next backup and upgrade check will run. Absent if none is scheduled, and on older nodes. */
+  readonly nextRuns?: readonly string[];
   /** The errors for which the installation or the first boot would refuse the document. */
   readonly problems: readonly Finding[];
   /** Findings about this machine that would not stop it. */

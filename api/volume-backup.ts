@@ -56,8 +56,10 @@ export interface VolumeCopyOutcome extends VolumeBackupOutcome {
 
 /** The node's volumes and their backups, as `volumeBackup` in `GET /v1/node`. */
 export interface VolumeBackupStatus {
-  /** Absent if the node's document does not back up volumes. */
+  /** In UTC unless it names a zone. Absent if the node's document does not back up volumes. */
   readonly schedule?: string;
+  /** When the backup after the last one is due. This time may be in the past. Absent on older nodes. */
+  readonly due?: string;
   /** The node's repository in restic's notation, once it exists. */
   readonly repository?: string;
   /** The public keys to which the repository's password was last encrypted. */

@@ -1,6 +1,8 @@
 /** Plans an apply on the node itself, using its recorded state and the cluster's view of any dropped charts. */
+import type { Document } from "../config/document.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { readChartPresences } from "../k0s/objects/query.ts";
+import { describeNextRuns } from "../provision/machine/next-run.ts";
 import type { AppliedConfigBaseline } from "../state/model.ts";
 import type { NodeStateStore } from "../state/open.ts";
 import type { NodePaths } from "../lib/core/paths.ts";
@@ -32,6 +34,16 @@ export async function planApplyFromNodeState(
   const droppedCharts = [...new Set([...offlinePlan.diff.vanished, ...offlinePlan.diff.moved])];
   if (droppedCharts.length === 0) return offlinePlan;
   return planApply({ ...input, chartPresences: await readChartPresences(host, droppedCharts) });
+}
+
+/** Adds to the plan when each timer whose settings change will run next. */
+export async function addNextRunsToPlan(
+  { host }: ApplyPlanningContext,
+  plan: ApplyPlan,
+  proposal: Document,
+): Promise<ApplyPlan> {
+  const isChanged = (block: string): boolean => plan.diff.fields.some(({ path }) => path.split(".")[0] === block);
+  return { ...plan, consequences: [...plan.consequences, ...(await describeNextRuns(host, proposal, isChanged))] };
 }
 
 /** Adds to the plan the manual edits that the apply would overwrite, including any in /etc/corium/config.yaml. */

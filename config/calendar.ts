@@ -37,6 +37,27 @@ export function findOnCalendarProblem(text: string): string | undefined {
   return bodyProblem(text);
 }
 
+/** Returns the time zone that a schedule names, or undefined if it is in UTC. */
+export function findScheduleTimeZone(text: string): string | undefined {
+  const zone = / (\S+)$/.exec(text)?.[1];
+  return zone !== undefined && zone.toUpperCase() !== "UTC" && isTimeZone(zone) ? zone : undefined;
+}
+
+/** Matches `02:00..04:00`, which systemd reads as the minutes 0 to 4 of one hour, and `02:00-04:00`, which it refuses. */
+const CLOCK_RANGE = /(?<=^| )(\d\d?:\d\d)(?::\d\d)? ?(?:\.\.|-) ?\d\d?:\d\d(?::\d\d)?(?= |$)/;
+/** Matches `02..04:00` and `02..04:*`. */
+const HOUR_RANGE = /(?<=^| )(\d\d?)\.\.\d\d?:(\d\d?|\*)(?::(?:\d\d?|\*))?(?= |$)/;
+
+export const hasHourRange = (text: string): boolean => HOUR_RANGE.test(text);
+
+/** If a schedule has a range of times, returns the schedule with only the start of that range. */
+export function findWindowStart(text: string): string | undefined {
+  const start = text
+    .replace(CLOCK_RANGE, "$1")
+    .replace(HOUR_RANGE, (_, hour: string, minute: string) => `${hour}:${minute.replace("*", "00")}`);
+  return start !== text && isOnCalendarExpression(start) ? start : undefined;
+}
+
 function bodyProblem(text: string): string | undefined {
   if (SHORTHANDS.has(text.toLowerCase())) return undefined;
   if (/^[A-Za-z]/.test(text)) {

@@ -3,6 +3,7 @@ import type * as z from "zod";
 import { withForeignFormHint } from "./foreign-forms.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { quoteUserText } from "./messages/codes.ts";
+import { scheduleHints } from "./messages/calendar.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { valueTypeHints, valueTypeNames } from "./messages/kinds.ts";
 import { invalidValueMessages } from "./messages/values.ts";
@@ -95,6 +96,8 @@ function unknownKey(context: Context, path: DocumentFieldPath, key: string): Val
   const isRootKey = path.length > 0 && root.kind === "map" && Object.hasOwn(root.fields, key);
   const owner = isRootKey ? undefined : findEmptyParentKey(context, path, key);
   const isK0sKey = (path.length === 0 || path[0] === "k0s") && ["extensions", "spec"].includes(key);
+  if (/^(time[-_]?zone|tz)$/i.test(key) || (key === "zone" && ["time", "upgrades", "backup"].includes(path.join("."))))
+    return yamlErrorMessages.unknownKey(key, undefined, known, scheduleHints.timeZoneKey);
   const hint = isRootKey
     ? valueTypeHints.topLevel(key)
     : owner !== undefined

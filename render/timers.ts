@@ -5,14 +5,16 @@ import type { RenderedFile } from "../lib/core/rendered.ts";
 import { renderUnitFile } from "../lib/core/unit-file.ts";
 
 const UNIT_DIRECTORY = "/etc/systemd/system";
+export const UPGRADE_TIMER_UNIT = "corium-upgrade.timer";
 const COMMENT = "Written by corium from the node's document.";
 
 /**
  * Without an explicit schedule, each machine gets its own fixed delay within these hours, so that a fleet does not
  * check for upgrades all at once.
  */
+export const UPGRADE_JITTER_HOURS = 4;
 const JITTER = [
-  ["RandomizedDelaySec", "4h"],
+  ["RandomizedDelaySec", `${UPGRADE_JITTER_HOURS}h`],
   ["FixedRandomDelay", "yes"],
 ] as const;
 
@@ -55,7 +57,7 @@ export function renderUpgradeTimer({ upgrades }: Document): readonly RenderedFil
   ]);
   return [
     { path: `${UNIT_DIRECTORY}/corium-upgrade.service`, mode: 0o644, content: service },
-    { path: `${UNIT_DIRECTORY}/corium-upgrade.timer`, mode: 0o644, content: timer },
+    { path: `${UNIT_DIRECTORY}/${UPGRADE_TIMER_UNIT}`, mode: 0o644, content: timer },
   ];
 }
 

@@ -24,7 +24,7 @@ import { checkVolumesChange } from "../volumes.ts";
 import { prepareAddressMove } from "../move/check.ts";
 import { PLAIN_MODE, type PreparedMode } from "../mode.ts";
 import { ADDRESS_MOVE_REFUSED_CODE } from "../move/plan.ts";
-import { planApplyFromNodeState, addHandEditsToPlan } from "../plan-live.ts";
+import { planApplyFromNodeState, addHandEditsToPlan, addNextRunsToPlan } from "../plan-live.ts";
 import { runApplyOperation, runNodeUpdateOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
 import { findApplyRefusal } from "../refusal.ts";
@@ -121,7 +121,7 @@ async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Prom
   if (refusal !== undefined) return refusal;
   const coordination = await checkControllerCoordination(node, { ...request, plan: basePlan });
   if ("kind" in coordination) return coordination;
-  const filesPlan = await addHandEditsToPlan(node, basePlan, request);
+  const filesPlan = await addHandEditsToPlan(node, await addNextRunsToPlan(node, basePlan, proposal), request);
   const plan = await addKubernetesNodeToPlan(node, filesPlan, { ...request, hostname: baseline.hostname });
   const warnings = [...secrets.value.warnings, ...lintOutdatedK0sVersion(proposal, baseline.k0sVersion)];
   const { unicastSourceIp } = baseline.addresses;

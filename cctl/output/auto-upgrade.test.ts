@@ -51,6 +51,21 @@ test("the status shows the last index, the available and withheld releases, and 
   ]);
 });
 
+test("the status shows when the timer fires next, and reads it again once that time has passed", async () => {
+  const node = createAutoUpgradeNode(autoUpgradeDocument("automatic: download, schedule: 00:01 Asia/Tokyo"), []);
+  const host = createStatusTestHost();
+  const status = createTestStatusService(node.state, { host });
+  const next = new Date(host.clock.nowMs() + 60_000).toISOString();
+  const setTimer = (at: string) => host.programs.set("systemctl", () => `NextElapseUSecRealtime=${at}\n`);
+  setTimer(`Thu ${next.slice(0, 10)} ${next.slice(11, 19)} UTC`);
+  expect((await status.node()).automatic?.nextRunAt).toBe(`${next.slice(0, 19)}Z`);
+  setTimer("Sat 2030-01-05 15:01:00 UTC");
+  await host.clock.sleep(60_000);
+  expect(formatNodeStatus(await status.node(), plainColorizer)).toContain(
+    "next check: Sun 2030-01-06 00:01 Asia/Tokyo (Sat 15:01 UTC)\n",
+  );
+});
+
 test("a node that is several minor versions behind names the next step in its status and its event", async () => {
   const releases = [37, 38, 39].map((minor) =>
     sampleListedRelease(`1.${minor}.0`, { k0sVersion: `v1.${minor}.0+k0s.0` }),

@@ -1,5 +1,6 @@
 /** Formats the rows of `cctl status` about automatic upgrades. */
 import type { AutomaticAnswer } from "../../api/auto-upgrade.ts";
+import { formatRunTime } from "../../api/messages/next-run.ts";
 import { type Colorizer, escapeControlChars } from "./printable.ts";
 
 const MODE_LABELS = {
@@ -18,12 +19,13 @@ export function formatAutoUpgradeRows(
   paint: Colorizer,
 ): [label: string, text: string][] {
   if (automatic === undefined) return [];
-  const { duty, index, available, withheld, nextStep, postponed } = automatic;
+  const { duty, schedule = "", nextRunAt, index, available, withheld, nextStep, postponed } = automatic;
   const indexText =
     index === undefined
       ? "no index fetched yet"
       : `index fetched ${formatTime(index.fetchedAt)}, expires ${formatTime(index.expiresAt)}`;
   const lines: string[] = [];
+  if (nextRunAt !== undefined) lines.push(escapeControlChars(`next check: ${formatRunTime(nextRunAt, schedule)}`));
   if (available !== undefined) lines.push(`available: ${formatRelease(available)}`);
   if (withheld !== undefined) lines.push(escapeControlChars(`held back: ${withheld.reason}`));
   if (nextStep !== undefined) lines.push(`next step: ${formatRelease(nextStep)}`);

@@ -3,6 +3,8 @@ import type { BackupManifest } from "../../lib/archive/model.ts";
 import { formatColumns } from "../../lib/core/columns.ts";
 import type { BackupsAnswer, BackupStanding } from "../../api/backup.ts";
 import { warnOfNotRunning } from "../../api/messages/backup-workloads.ts";
+import { formatRunTime } from "../../api/messages/next-run.ts";
+import type { VolumeBackupStatus } from "../../api/volume-backup.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { escapeControlChars, formatAlignedTable, formatShortDuration } from "./printable.ts";
 import { formatTimestamp } from "./lists.ts";
@@ -39,8 +41,15 @@ export function formatBackupManifest(manifest: BackupManifest): string {
 export function formatBackupStatus({ schedule, good, due }: BackupStanding): string {
   const last =
     good === undefined ? "none yet" : `last ${formatTimestamp(Date.parse(good.at))} (${formatSize(good.sizeBytes)})`;
-  return escapeControlChars([schedule, last, ...(due === undefined ? [] : [`next ${due}`])].join(", "));
+  return escapeControlChars([schedule, last, ...formatDue(schedule, due)].join(", "));
 }
+
+/** Formats the backup row of a worker, which backs up only its volumes. */
+export const formatWorkerBackupStatus = ({ schedule, due }: Partial<VolumeBackupStatus> = {}): string | false =>
+  schedule !== undefined && escapeControlChars([schedule, ...formatDue(schedule, due)].join(", "));
+
+const formatDue = (schedule: string, due: string | undefined): readonly string[] =>
+  due === undefined ? [] : [`next ${formatRunTime(due, schedule)}`];
 
 const CLOCK_TOLERANCE_MS = 300_000;
 

@@ -24,6 +24,7 @@ export function formatFirstBootPlan(plan: FirstBootPlan, paint: Colorizer): read
     ...(plan.dataLocations ?? []).map((line) => escapeControlChars(line)),
     ...(plan.network === undefined ? [] : [formatNetwork(plan.network)]),
     ...formatK0sChange(plan.k0s),
+    ...(plan.nextRuns ?? []).map((line) => escapeControlChars(line)),
     ...(problems.length === 0 ? [] : [paint(refusal, "red")]),
     ...formatFindings(problems).map((line) => `  ${line}`),
     ...formatFindings(warnings),

@@ -321,3 +321,11 @@ test("the status of a rehearsal names its backup", () => {
     /\nrehearsal +an isolated copy of cluster shop as of 2026-03-01T01:30:00.000Z/,
   );
 });
+
+test("the backup row shows the next run in the schedule's zone, also on a worker", () => {
+  const timer = { schedule: "01:30 Asia/Tokyo", due: "2027-01-05T16:30:00Z" };
+  for (const fields of [{ backup: timer }, { volumeBackup: { ...timer, volumes: [] } }])
+    expect(formatNodeStatus({ ...node, ...fields }, plainColorizer)).toMatch(
+      /\nbackup .*, next Wed 2027-01-06 01:30 Asia\/Tokyo \(Tue 16:30 UTC\)\n/,
+    );
+});

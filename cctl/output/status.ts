@@ -9,7 +9,7 @@ import { type Colorizer, formatShortDuration, escapeControlChars, escapeControlC
 import { findFaultyArray, formatInactiveRaidMembers, formatPercent, withArrayLevelAndProgress } from "./arrays.ts";
 import { formatClusterLabel } from "./cluster-label.ts";
 import { formatAutoUpgradeRows } from "./auto-upgrade.ts";
-import { formatBackupStatus } from "./backup.ts";
+import { formatBackupStatus, formatWorkerBackupStatus } from "./backup.ts";
 import { formatVolumeBackupStatus } from "./volume-backup.ts";
 import { formatBootloaderRows } from "./bootloader.ts";
 import { formatDiskHealthRows } from "./disk-health.ts";
@@ -124,7 +124,7 @@ export function buildStatusRows(
   const configState = node.config.state === "in-sync" ? "in-sync" : paint(node.config.state, "yellow");
   add("config", configState, driftReasons.length < node.config.reasons.length && "see health");
   for (const reason of driftReasons) add("", escapeControlChars(reason));
-  add("backup", node.backup !== undefined && formatBackupStatus(node.backup));
+  add("backup", node.backup ? formatBackupStatus(node.backup) : formatWorkerBackupStatus(node.volumeBackup));
   add("volumes", formatVolumeBackupStatus(node.volumeBackup));
   const { handover } = node;
   if (handover !== undefined) {

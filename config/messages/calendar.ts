@@ -15,3 +15,13 @@ export const onCalendarErrorMessages = {
   minute: (text: string): string => `${quoteUserText(text)} is not a valid minute (0 to 59)`,
   second: (text: string): string => `${quoteUserText(text)} is not a valid second (0 to 59)`,
 };
+
+/** Every text about a schedule includes this, because people expect their local time. */
+export const SCHEDULE_ZONE_NOTE = "in UTC unless it names a zone, as in Sun 04:00 America/Los_Angeles";
+
+export const scheduleHints = {
+  examples: `e.g. daily or Mon..Fri 22:30 (systemd.time(7)); a schedule is ${SCHEDULE_ZONE_NOTE}`,
+  write: (schedule: string): string => `write ${quoteUserText(schedule)}; a schedule is ${SCHEDULE_ZONE_NOTE}`,
+  timeZoneKey:
+    "a node's clock is always in UTC; put the zone in upgrades.schedule or backup.schedule, as in Sun 04:00 America/Los_Angeles",
+};

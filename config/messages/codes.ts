@@ -74,6 +74,7 @@ export const DOCUMENT_FINDING_CODES = {
     severity: "warning",
     meaning: "the node is set to check for new releases, but no release source is configured",
   },
+  "schedule-window": { severity: "warning", meaning: "a schedule has a range that looks like a maintenance window" },
   "unused-certificate": {
     severity: "warning",
     meaning: "a certificate or other PEM block is ignored by some or all programs on the node",

@@ -1,3 +1,4 @@
+import { scheduleHints } from "./calendar.ts";
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
 /** The names that messages use for IP address ranges. */
@@ -215,6 +216,12 @@ export const crossFieldValidationMessages = {
       "conflict",
       "an upgrade schedule is set, but automatic is none",
       "set automatic to download or apply, or remove the schedule",
+    ),
+  scheduleWindow: (start: string, isHourRange: boolean): ValidationProblem =>
+    problem(
+      "schedule-window",
+      `a schedule is a start time, not a window: ${isHourRange ? "this one starts a run in every hour of the range" : "systemd reads this range as minutes or seconds of its first hour"}`,
+      scheduleHints.write(start),
     ),
   upgradesWithoutSource: (): ValidationProblem =>
     problem(

@@ -1,3 +1,4 @@
+import { scheduleHints } from "./calendar.ts";
 import { isAssignableAddress, isUsableHostInSubnet, parseCidr, parseIp } from "../ip.ts";
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
@@ -177,18 +178,14 @@ export const invalidValueMessages = {
       "use the 44 characters that `wg genkey` or `wg pubkey` prints",
     ),
   calendar: (why: string): ValidationProblem =>
-    problem(
-      "value",
-      `not an OnCalendar expression: ${why}`,
-      "e.g. daily, Sun 04:00, Mon..Fri 22:30; see systemd.time(7)",
-    ),
+    problem("value", `not an OnCalendar expression: ${why}`, scheduleHints.examples),
+  window: (start: string): ValidationProblem =>
+    problem("value", "a schedule is a start time, not a window", scheduleHints.write(start)),
   cron: (calendar: string | undefined): ValidationProblem =>
     problem(
       "value",
       "expected a systemd OnCalendar expression, got cron syntax",
-      calendar === undefined
-        ? "e.g. daily, Sun 04:00, Mon..Fri 22:30; see systemd.time(7)"
-        : `write ${quoteUserText(calendar)}`,
+      calendar === undefined ? scheduleHints.examples : scheduleHints.write(calendar),
     ),
   wildcardPath: (): ValidationProblem =>
     problem(

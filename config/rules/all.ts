@@ -25,6 +25,7 @@ import { validateRaidConfig } from "./raid.ts";
 import { checkIpRangeOverlaps, validateVipOutsideRanges, checkNodeAddressesOutsideRanges } from "./ranges.ts";
 import { requireNodeRoleIfApiDisabled } from "./role.ts";
 import { type ValidationRule, checkUniqueNames } from "./rule.ts";
+import { checkScheduleWindows } from "./schedules.ts";
 import { checkUnfilledSecrets } from "./secrets.ts";
 import { checkDatastoreType } from "./storage.ts";
 import { checkTrustedCertificates } from "./trust.ts";
@@ -46,6 +47,7 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   validateVolumeBackupConfig,
   validateBackupStoreConfig,
   validateUpgradesConfig,
+  checkScheduleWindows,
   checkUnimplementedFields,
   validateJoinConfig,
   validateApiConfig,

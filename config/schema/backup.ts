@@ -1,6 +1,7 @@
 import * as z from "zod";
 import { parseNodeAddress } from "../../lib/core/node-address.ts";
 import { EXAMPLE_AGE_RECIPIENT, isAgeRecipient, MAX_AGE_RECIPIENTS, AGE_RECIPIENT_PATTERN } from "../age-key.ts";
+import { SCHEDULE_ZONE_NOTE } from "../messages/calendar.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import {
   absolutePathSchema,
@@ -157,9 +158,9 @@ const backupFields = z.strictObject({
     }),
   schedule: onCalendarSchema.default("daily").meta({
     class: "host",
-    description: "When to create backups.",
+    description: `When to create backups, ${SCHEDULE_ZONE_NOTE}.`,
     rule: "an OnCalendar expression (systemd.time(7)), not cron syntax",
-    examples: ["*-*-* 01:30:00"],
+    examples: ["*-*-* 01:30:00 America/Los_Angeles"],
   }),
   path: absolutePathSchema.default("/var/lib/corium/backups").meta({
     class: "host",
@@ -187,6 +188,11 @@ export const backupSchema = backupFields.meta({
   description: "Backups of the control plane and of volumes.",
   rule: "on a worker, requires backup.volumes",
   examples: [
-    { enabled: true, recipients: [EXAMPLE_AGE_RECIPIENT], schedule: "*-*-* 01:30:00", path: "/srv/data/backups" },
+    {
+      enabled: true,
+      recipients: [EXAMPLE_AGE_RECIPIENT],
+      schedule: "*-*-* 01:30:00 America/Los_Angeles",
+      path: "/srv/data/backups",
+    },
   ],
 });

@@ -1,6 +1,6 @@
 import * as z from "zod";
 import { FINGERPRINT_PATTERN, isFingerprint } from "../../lib/core/node-address.ts";
-import { findOnCalendarProblem } from "../calendar.ts";
+import { findOnCalendarProblem, findWindowStart } from "../calendar.ts";
 import { cronToOnCalendar, looksLikeCron } from "../cron.ts";
 import { parseDuration } from "../duration.ts";
 import { parseIp } from "../ip.ts";
@@ -98,6 +98,8 @@ export const fingerprintSchema = checkedStringSchema(
 export const onCalendarSchema = checkedStringSchema((value) => {
   const why = findOnCalendarProblem(value);
   if (why === undefined) return undefined;
+  const start = findWindowStart(value);
+  if (start !== undefined) return invalidValueMessages.window(start);
   return looksLikeCron(value) ? invalidValueMessages.cron(cronToOnCalendar(value)) : invalidValueMessages.calendar(why);
 });
 

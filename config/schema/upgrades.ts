@@ -1,4 +1,5 @@
 import * as z from "zod";
+import { SCHEDULE_ZONE_NOTE } from "../messages/calendar.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { MIN_RATE_BYTES_PER_SECOND, RATE_PATTERN, parseRate } from "../rate.ts";
 import { checkedStringSchema, onCalendarSchema, httpsUrlSchema } from "./fields.ts";
@@ -34,9 +35,9 @@ export const upgradesSchema = z
       }),
     schedule: onCalendarSchema.default(DEFAULT_UPGRADE_SCHEDULE).meta({
       class: "host",
-      description: "When to check for new releases. With daily, each machine picks its own time between 0:00 and 4:00.",
+      description: `When to check for new releases, ${SCHEDULE_ZONE_NOTE}. With daily and no zone, each machine picks its own time between 0:00 and 4:00 UTC.`,
       rule: "an OnCalendar expression (systemd.time(7)), not cron syntax; requires automatic or mode external",
-      examples: ["Sun 04:00"],
+      examples: ["Sun 04:00 America/Los_Angeles"],
     }),
     maxDownloadRate: rateSchema.optional().meta({
       class: "host",
@@ -64,6 +65,10 @@ export const upgradesSchema = z
   .meta({
     description: "Operating system upgrade settings.",
     examples: [
-      { automatic: "download", schedule: "Sun 04:00", source: { url: "https://releases.example.net/corium" } },
+      {
+        automatic: "download",
+        schedule: "Sun 04:00 America/Los_Angeles",
+        source: { url: "https://releases.example.net/corium" },
+      },
     ],
   });

@@ -12,4 +12,5 @@ backup:
   recipients:
     # Replace this with your own key from `cctl backup key`.
     - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
-  schedule: "*-*-* 03:30:00" # Without quotes, YAML would read a value that starts with * as an alias.
+  # A schedule is in UTC unless it names a zone.
+  schedule: "*-*-* 03:30:00 Asia/Tokyo" # Without quotes, YAML would read a value that starts with * as an alias.

@@ -4,8 +4,8 @@ cluster:
   kubeletDirectory: /var/lib/kubelet
 upgrades:
   automatic: apply # With the value download, the node fetches and verifies an upgrade but leaves it to you to start.
-  # Schedules use systemd's OnCalendar syntax. The cron form "0 4 * * 0" is refused with this value as a hint.
-  schedule: Sun 04:00
+  # Schedules use systemd's OnCalendar syntax, not cron's. They are in UTC unless they name a zone.
+  schedule: Sun 04:00 America/Los_Angeles
   maxDownloadRate: 2Mbit # The rest of the line stays free for the office.
   source:
     # This URL serves the bundles and the index.json that `./dev publish` signs.
@@ -15,7 +15,7 @@ backup:
   recipients:
     # Replace this with your own key from `cctl backup key`.
     - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
-  schedule: "*-*-* 01:30:00" # The backup runs before the upgrade, not at the same time.
+  schedule: "*-*-* 01:30:00 America/Los_Angeles" # The backup runs before the upgrade, not at the same time.
   path: /var/corium/backups
   s3: # This copy survives the loss of the machine.
     endpoint: https://s3.example.net

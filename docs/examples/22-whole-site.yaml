@@ -87,11 +87,11 @@ backup:
   recipients:
     # Replace this with your own key from `cctl backup key`.
     - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
-  schedule: "*-*-* 01:30:00"
+  schedule: "*-*-* 01:30:00 Europe/Berlin" # A schedule is in UTC unless it names a zone.
   path: /srv/vault/backups
 upgrades:
   automatic: download # An operator upgrades the controllers one at a time.
-  schedule: Sat 04:00
+  schedule: Sat 04:00 Europe/Berlin
   source: { url: https://releases.example.net/corium }
 api:
   operatorCAFrom:

@@ -5,6 +5,7 @@ import { usableAgeRecipients } from "../../config/age-key.ts";
 import type { Document } from "../../config/document.ts";
 import type { BackupStanding } from "../../api/backup.ts";
 import { isInTheFuture } from "../../lib/archive/order.ts";
+import { queryNextRun } from "../../provision/machine/next-run.ts";
 import { BACKUP_TIMER_PATH } from "../../render/backup-timer.ts";
 import { type BackupDependencies, NO_BACKUP_KEY_ERROR } from "./model.ts";
 import { readScheduledBackupRecord } from "./records.ts";
@@ -49,13 +50,11 @@ export function createDueTimeReader({ host, state, paths }: BackupStatusDependen
     const nowMs = host.clock.nowMs();
     const bootMs = Math.floor((nowMs - host.clock.monotonicMs()) / HOUR_MS) * HOUR_MS + HOUR_MS;
     const sinceMs = Math.max(...[scheduledMs, lastMs].map((atMs) => (atMs > nowMs + HOUR_MS ? bootMs : atMs)));
-    const argv = ["systemd-analyze", "calendar", `--base-time=@${Math.floor(sinceMs / 1000)}`, "--", schedule];
-    const question = argv.join(" ");
+    const question = `${sinceMs} ${schedule}`;
     if (cached?.question === question) return cached.due;
-    const { exitCode, stdout } = await host.exec({ argv, timeoutMs: 20_000 });
-    if (exitCode !== 0) throw new Error(`${question} failed`);
-    const [, day, time] = /Next elapse:[^]*?(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d) UTC/.exec(stdout) ?? [];
-    cached = { question, due: day === undefined ? undefined : `${day}T${time}Z` };
+    const due = await queryNextRun(host, schedule, sinceMs);
+    if (!due.ok) throw new Error(due.error.message);
+    cached = { question, due: due.value };
     return cached.due;
   };
 }

@@ -74,6 +74,13 @@ const disksOf = ({ disks }: FirstBootPlan) => disks.map(({ serial, use, effect }
 const problemsOf = ({ problems }: FirstBootPlan) => problems.map(({ code, path }) => `${code} ${path}`);
 const INSTALL_ON_A = "role: single\ninstall: {disk: {serial: A}}\n";
 
+test("a dry run shows when the new machine will first check for upgrades", async () => {
+  const { machine, plan } = await machineWith("live", [disk("A")]);
+  machine.host.programs.set("systemd-analyze", () => "    Next elapse: Sun 2027-01-10 04:00:00 UTC\n");
+  const planned = await plan(`${INSTALL_ON_A}upgrades: {automatic: apply, schedule: Sun 04:00}`);
+  expect(formatFirstBootPlan(planned, (text) => text)).toContain("next upgrade check: Sun 2027-01-10 04:00 UTC");
+});
+
 test("a dry run shows that a mistyped volumes.path is on the system disk", async () => {
   const { plan } = await machineWith("live", [disk("A"), disk("B")]);
   const planned = await plan(`${INSTALL_ON_A}disks: [{name: data, device: {serial: B}, mountPoint: /srv/data}]

@@ -26,6 +26,7 @@ import { inspectAndPlanInstall } from "./install.ts";
 import { describeNodeLink } from "./node-link.ts";
 import { listPendingLinks } from "../../provision/first-boot/network-wait.ts";
 import type { NetworkState } from "../../provision/machine/facts.ts";
+import { describeNextRuns } from "../../provision/machine/next-run.ts";
 import { createInstallPreflight } from "./installer.ts";
 import { DISK_SETTLE_MS } from "./wait-for-disks.ts";
 import { listFilesystemSpace } from "../../provision/first-boot/space-plan.ts";
@@ -73,12 +74,14 @@ export function createFirstBootPlanner(services: PreviewServices): FirstBootPlan
         : previewBootstrap(services, document, secrets, options));
     const { findings, ...disks } = previewed.ok ? previewed.value : toFailedPreview(previewed.error);
     const k0sImages = document.images && (await readImageRelease(services.host.files))?.k0sImages;
+    const nextRuns = await describeNextRuns(services.host, document);
     return {
       isLive,
       willInstall,
       ...disks,
       architecture: await readNodeArchitecture(services.host),
       ...(k0sImages && { k0sImages }),
+      ...(nextRuns.length > 0 && { nextRuns }),
       problems: findings.filter(({ severity }) => severity === "error"),
       warnings: findings.filter(({ severity }) => severity === "warning"),
     };

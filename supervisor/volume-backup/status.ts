@@ -29,17 +29,21 @@ export function createVolumeBackupStatusReader(
   const { host, state } = ports;
   const readDueTime = createDueTimeReader(ports);
 
+  // The timer may be older than backup.volumes, so the first backup is due only after the document was applied.
+  const readDue = (schedule: string, { lastBackup }: VolumeBackupRecord, appliedAtMs: number) =>
+    readDueTime(schedule, lastBackup === undefined ? appliedAtMs : Date.parse(lastBackup.at));
+
   async function findProblem(
     { schedule, recipients }: NonNullable<Document["backup"]>,
-    { lastBackup, damage }: VolumeBackupRecord,
+    record: VolumeBackupRecord,
     appliedAtMs: number,
   ): Promise<string | undefined> {
+    const { lastBackup, damage } = record;
     if (usableAgeRecipients(recipients).length === 0)
       return `${NO_BACKUP_KEY_ERROR.message}; ${NO_BACKUP_KEY_ERROR.hint}`;
     if (damage !== undefined) return damage;
     if (lastBackup?.problem !== undefined) return `the last run failed: ${lastBackup.problem}; ${RUN_HINT}`;
-    // The timer may be older than backup.volumes, so the first backup is due only after the document was applied.
-    const due = await readDueTime(schedule, lastBackup === undefined ? appliedAtMs : Date.parse(lastBackup.at));
+    const due = await readDue(schedule, record, appliedAtMs);
     if (due === undefined) return NO_FUTURE_RUN;
     const lateMs = host.clock.nowMs() - Date.parse(due);
     if (lateMs <= OVERDUE_GRACE_MS) return undefined;
@@ -59,8 +63,12 @@ export function createVolumeBackupStatusReader(
     const problem = error ? formatErrorOnOneLine(error) : backup && (await findProblem(backup, record, baseline.atMs));
     const missing = error ? [] : await readMissingVolumes(host, document);
     const recorded = new Map(volumes.map((volume) => [volume.path, volume]));
+    const hasTimer = backup !== undefined && usableAgeRecipients(backup.recipients).length > 0;
+    // A failure to get the time must not hide the problem of the last run.
+    const due = hasTimer && (await readDue(backup.schedule, record, baseline.atMs).catch(() => undefined));
     return {
       ...(backup && { schedule: backup.schedule }),
+      ...(due && { due }),
       ...(repository && { repository }),
       ...(passwordFile && { recipients: passwordFile.recipients }),
       volumes: error

@@ -2,7 +2,7 @@
  * Sample arguments for every message in the catalog, used by the reference docs and the wording tests. A message
  * without a sample does not compile. The file is long because it is one table, with a line for each message.
  */
-import { onCalendarErrorMessages } from "../../config/messages/calendar.ts";
+import { onCalendarErrorMessages, scheduleHints } from "../../config/messages/calendar.ts";
 import { clusterFileMessages } from "../../config/messages/cluster-file.ts";
 import type { ValidationProblem } from "../../config/messages/codes.ts";
 import { yamlErrorMessages } from "../../config/messages/decode.ts";
@@ -75,6 +75,7 @@ const decodeSamples: Samples<typeof yamlErrorMessages> = {
     ["name", undefined, KEY_FIELDS, valueTypeHints.below("name", "node")],
     [undefined, undefined, KEY_FIELDS, undefined],
     ["ha", undefined, KEY_FIELDS, valueTypeHints.topLevel("ha")],
+    ["timezone", undefined, KEY_FIELDS, scheduleHints.timeZoneKey],
     ["<<", undefined, KEY_FIELDS, undefined],
   ],
   valueless: [
@@ -122,6 +123,7 @@ const valueSamples: Samples<typeof invalidValueMessages> = {
   endpoint: [["https://hub.example.net"], ["hub"]],
   key32: [["the public key"]],
   calendar: [[onCalendarErrorMessages.month("13")]],
+  window: [["Sun 02:30"]],
   cron: [["Sun 04:00"], [undefined]],
   wildcardPath: [[]],
   duration: [[]],

@@ -52,6 +52,10 @@ const ruleSamples: Samples<typeof crossFieldValidationMessages> = {
   handoverStack: [["site-cni"]],
   handoverNeeds: [["automatic", "application"]],
   scheduleWithoutMode: [[]],
+  scheduleWindow: [
+    ["Sun 02:00", false],
+    ["Sun 02:00", true],
+  ],
   upgradesWithoutSource: [[]],
   automaticWhileExternal: [["apply"]],
   secondNodeAddress: [["wg0"]],

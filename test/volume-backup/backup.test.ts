@@ -24,6 +24,7 @@ test("keeps the newest paused copies, which plain age and restic can read", asyn
   expect(await node.run("check")).toBe("ok");
   const { repository = "", ...status } = await node.status();
   expect(status.volumes).toMatchObject([{ name: "shop/db", good: { consistency: "paused", sizeBytes: 1 } }]);
+  expect(status.due).toBe("2099-01-01T00:00:00Z");
   expect(readdirSync(`${repository}/snapshots`)).toHaveLength(2);
   expect(readdirSync(`${node.root}/work/cache`)).toContain("CACHEDIR.TAG");
 
