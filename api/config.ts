@@ -164,6 +164,8 @@ export interface ApplyBody {
   readonly confirmation?: string;
   /** Acknowledges that `k0s.patch` overrides settings that Corium manages. */
   readonly acknowledge?: boolean;
+  /** The manifest stacks from which the document may drop objects, which k0s then deletes. */
+  readonly prune?: readonly string[];
   /**
    * Secret values by name. For example, `vrrp` is written to `/etc/corium/secrets/vrrp`. If only secrets are sent, the
    * document is unchanged and bootstrap continues with them.

@@ -30,6 +30,7 @@ import type { UncommittedApply, UndoRecord } from "./undo/model.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 import { manifestStackNamesOfFiles, APPLY_STEPS } from "./steps.ts";
 import { applyConfigPartFiles, fillSecretsAndValidateFiles } from "../provision/parts/change.ts";
+import { waitUntilPruned } from "./prune/wait.ts";
 import { stopK0sForMove } from "./move/stop-k0s.ts";
 import { resolveWireguardKeys } from "./overlay.ts";
 import { resolveOutboundPasswords } from "./passwords.ts";
@@ -95,7 +96,7 @@ export type ApplyDocumentResult =
   | { readonly status: "reconciled"; readonly restarted: readonly string[]; readonly written: readonly string[] }
   /** The node runs the document, but Helm failed to install or upgrade a release. Nothing is rolled back. */
   | { readonly status: "chart-failed"; readonly error: AppError }
-  /** The node runs the document, but the cluster rejects objects in its manifests. Nothing is rolled back. */
+  /** The node runs the document, but k0s failed to apply or delete objects of its manifests. Nothing is rolled back. */
   | { readonly status: "manifests-refused"; readonly error: AppError }
   /** The node has its new address, but etcd still has the old one. Nothing is rolled back. */
   | { readonly status: "etcd-untold"; readonly error: AppError }
@@ -214,12 +215,20 @@ export async function confirmAndRecordApply(
     const released = await runStep(ports, APPLY_STEPS.charts, () => waitForCharts(ports, wanted));
     if (!released.ok) return { status: "chart-failed", error: released.error };
   }
-  const stacks = manifestStackNamesOfFiles(record.files.filter(({ after }) => after !== undefined));
+  const { prunes = [] } = record;
+  const written = manifestStackNamesOfFiles(record.files.filter(({ after }) => after !== undefined));
+  // k0s deletes nothing from a stack that it rejects, so a stack that only loses a file is checked as well.
+  const stacks = [...new Set([...written, ...prunes.flatMap(({ stack, isDropped }) => (isDropped ? [] : stack))])];
   if (stacks.length > 0 && ports.isFollower !== true) {
     const applied = await runStep(ports, APPLY_STEPS.manifests, () =>
       waitForManifestStacks(ports, { stacks, sinceMs: record.atMs }),
     );
     if (!applied.ok) return { status: "manifests-refused", error: applied.error };
+  }
+  const dropped = prunes.flatMap(({ objects }) => objects);
+  if (dropped.length > 0 && ports.isLast?.() !== false) {
+    const deleted = await runStep(ports, APPLY_STEPS.prune, () => waitUntilPruned(ports, dropped));
+    if (!deleted.ok) return { status: "manifests-refused", error: deleted.error };
   }
   return { status: "reconciled", restarted: record.restarts, written: record.files.map(({ path }) => path) };
 }

@@ -9,6 +9,7 @@ import { describeChangedDataLocations } from "../config/data-locations.ts";
 import type { DocumentDiff } from "../diff/classify.ts";
 import { isSameJson } from "../lib/core/canonical-json.ts";
 import { isSameFieldValue } from "../diff/fields.ts";
+import { stackNameOfPath } from "../diff/objects.ts";
 import { listImageBundlesToImport, isSameImageBundle } from "../lib/images/bundle.ts";
 import { listConfigPartsForFiles, type NodeConfigPart } from "../render/parts.ts";
 import { findPeerByKey } from "../wireguard/peer-changes.ts";
@@ -222,7 +223,8 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
   }
   for (const field of diff.fields) {
     if (field.class === "spent") lines.push(`${field.path} has no effect: it applies only to the first boot`);
-    if (field.path.startsWith("manifests[") && field.new === undefined) {
+    const stack = stackNameOfPath(field.path) ?? "";
+    if (field.path === `manifests[${stack}]` && field.new === undefined && !diff.pruned.includes(stack)) {
       lines.push(
         `${field.path} is removed from the document; it was handed over to GitOps, so nothing is deleted from the node`,
       );

@@ -20,6 +20,7 @@ import { diffDocuments, type DocumentDiff } from "../diff/classify.ts";
 import { describeApplyEffects, describeLockoutRisks, describeApplyRollback, listLockoutParts } from "./consequences.ts";
 import type { FileEdit } from "./file-edit.ts";
 import { PLAIN_MODE, type PreparedMode } from "./mode.ts";
+import type { PrunedStack } from "./prune/plan.ts";
 import { type CallerConnection, describeTunnelCutByApply } from "./tunnel/caller.ts";
 import { isEquivalentK0sConfig } from "../diff/overrides.ts";
 import { formatMaskedDiff } from "../diff/files.ts";
@@ -56,6 +57,7 @@ export interface ApplyPlanInput {
   readonly replaced?: readonly ReplacedDisk[];
   readonly chartPresences?: ReadonlyMap<string, ChartPresence>;
   readonly handedOver?: string;
+  readonly prune?: readonly string[] | undefined;
   readonly newSecrets?: readonly SecretUpdate[];
   readonly mode?: PreparedMode;
   readonly caller?: CallerConnection | undefined;
@@ -98,6 +100,8 @@ export interface ApplyPlan {
   /** Set if the apply updates the machine's Kubernetes Node after it has recorded the document. */
   readonly updatesNode?: true;
   readonly kubernetesNode?: KubernetesNodePlan;
+  /** What k0s deletes from each stack that loses objects. */
+  readonly prunes?: readonly PrunedStack[];
   /** The charts that Helm must install or upgrade. */
   readonly charts: readonly string[];
   /** The k0s services to restart, without the .service suffix. */
@@ -130,6 +134,7 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
     fingerprintKey,
     acknowledgesPatch: input.acknowledgesPatch === true,
     replaced: input.replaced ?? [],
+    prune: input.prune,
     secretChanges: newSecrets.flatMap(({ field, usedIn, change }) =>
       change === undefined
         ? []

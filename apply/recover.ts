@@ -77,7 +77,7 @@ function endInterruptedOperation(
   const isUnfinished = (wanted: string): boolean => steps.some((step) => step.id === wanted && step.state !== "done");
   const applied = isUnfinished(APPLY_STEPS.charts.id)
     ? "unreleased"
-    : isUnfinished(APPLY_STEPS.manifests.id)
+    : isUnfinished(APPLY_STEPS.manifests.id) || isUnfinished(APPLY_STEPS.prune.id)
       ? "unseen"
       : isUnfinished(APPLY_STEPS.labels.id)
         ? "unlabelled"

@@ -5,6 +5,7 @@
 import type { CachedReleaseIndex } from "../lib/bundle/index-model.ts";
 import type { FieldChange, Removal } from "../api/wire.ts";
 import { CONFIRM_WITHIN_RANGE } from "../api/confirmation.ts";
+import { stackNameOfPath } from "../diff/objects.ts";
 import { describeReset, type DocumentChange, findImmutableFieldHint, isNewStorage } from "./immutable-hints.ts";
 import { formatK0sUpgradeHint } from "./k0s-version.ts";
 import type { ApplyPlan } from "./plan.ts";
@@ -46,6 +47,10 @@ export function findApplyRefusal({ diff, files }: ApplyPlan, context: RefusalCon
     const names = fields.map(({ path }) => path).join(", ");
     const error = `an apply never sets up disks: add ${names} with \`cctl disk add ADDR --file FILE\`, using a document that changes nothing else`;
     return applyRefusal(409, "immutable", error, { refused: { fields, removed: [] } });
+  }
+  if (fields.length === 0 && diff.removed.length > 0 && diff.removed.every(({ path }) => stackNameOfPath(path))) {
+    const error = `the document drops ${diff.removed.map(({ name }) => name).join(", ")} from manifests, which needs --prune`;
+    return applyRefusal(409, "immutable", error, { refused: { fields, removed: diff.removed } });
   }
   if (fields.length > 0 || diff.removed.length > 0) return refuseImmutableChanges(fields, diff.removed, context);
   if (diff.reason === "patch-overrides") {

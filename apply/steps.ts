@@ -13,6 +13,7 @@ export const APPLY_STEPS = {
   labels: { id: "apply:labels", title: "update the labels and taints of the Node" },
   charts: { id: "apply:charts", title: "wait for helm" },
   manifests: { id: "apply:manifests", title: "wait until k0s has applied the manifests" },
+  prune: { id: "apply:prune", title: "wait until k0s has deleted the dropped objects" },
   record: { id: "apply:record", title: "record the running configuration" },
 } as const;
 
@@ -35,6 +36,7 @@ export function listApplySteps(
     ...(plan.updatesNode === true ? [APPLY_STEPS.labels] : []),
     ...charts,
     ...manifests,
+    ...(waitKind !== "hold" && plan.prunes?.some(({ objects }) => objects.length > 0) ? [APPLY_STEPS.prune] : []),
   ];
   return [APPLY_STEPS.check, APPLY_STEPS.snapshot, APPLY_STEPS.write, ...held, ...restarts, ...confirmed, ...end];
 }

@@ -17,7 +17,7 @@ import { type RawFieldChange, diffFields, type DocumentFieldChanges, type Remove
 import { maskSecretsForDisplay } from "./fingerprint.ts";
 import { isEndpointField } from "./growth.ts";
 import { isTunnelField } from "./tunnels.ts";
-import { findRemovedManifestObjects } from "./objects.ts";
+import { findRemovedManifestObjects, stackNameOfPath } from "./objects.ts";
 import { findManagedPathsChangedByPatch, listChartNames, isEquivalentK0sConfig } from "./overrides.ts";
 import { requestsOtherK0sVersion, alignEquivalentFields } from "./same-meaning.ts";
 import { renderProxyAndTrustFiles } from "../render/outbound/render.ts";
@@ -33,8 +33,10 @@ export interface DocumentDiff {
   readonly reason?: "patch-overrides" | "handed-over";
   /** The changed fields, sorted by path. Secrets appear as fingerprints. */
   readonly fields: readonly FieldChange[];
-  /** The add-ons, stacks and objects that the change would delete, sorted by name. */
+  /** The add-ons, stacks and objects that the change would delete without permission, sorted by name. */
   readonly removed: readonly Removal[];
+  /** The stacks in `prune` that lose objects or files. Only the cluster can tell whether that is safe. */
+  readonly pruned: readonly string[];
   /** The k0s.yaml paths that Corium manages and whose override by k0s.patch has changed. */
   readonly overrides: readonly string[];
   /** The names of the charts in the proposed k0s.yaml. */
@@ -71,6 +73,8 @@ export interface DiffOptions {
   readonly chartPresences?: ReadonlyMap<string, ChartPresence>;
   /** The manifest stack that GitOps now owns. The document may drop it but not otherwise change it. */
   readonly handedOver?: string;
+  /** The manifest stacks from which the operator allows objects to be deleted. */
+  readonly prune?: readonly string[] | undefined;
   /** The secrets whose values have changed although both documents name the same source. */
   readonly secretChanges?: readonly FieldChange[];
   /** Set when the node moves to another IP address. */
@@ -81,8 +85,8 @@ export interface DiffOptions {
   readonly tunnels?: readonly TunnelChange[];
 }
 
-const OBJECT_REMOVAL_HINT =
-  "k0s would delete this resource and its dependents, so keep it in the document; you can scale an unwanted workload to 0";
+const pruneHint = (stack: string): string =>
+  `k0s deletes what a stack no longer lists; put it back into the document, or apply with --prune ${stack}`;
 
 function chartHint(
   name: string,
@@ -108,9 +112,9 @@ function chartHint(
 function describeRemoval(gone: RemovedListEntry, { chartPresences }: DiffOptions): Removal {
   const { path, name } = gone;
   if (gone.list === "addons") return { path, name, hint: chartHint(name, chartPresences?.get(name)) };
-  if (gone.list === "manifests") return { path, name, hint: OBJECT_REMOVAL_HINT };
-  const stack = /^manifests\[(.*)\]\.files\[/.exec(path)?.[1] ?? "";
-  return { path, name: `${stack}/${name}`, hint: OBJECT_REMOVAL_HINT };
+  if (gone.list === "manifests") return { path, name, hint: pruneHint(name) };
+  const stack = stackNameOfPath(path) ?? "";
+  return { path, name: `${stack}/${name}`, hint: pruneHint(stack) };
 }
 
 /**
@@ -149,6 +153,15 @@ function allowHarmlessRemovals({ changes, gone }: DocumentFieldChanges, options:
     gone: gone.filter((entry) => !isHarmless(entry)),
   };
 }
+
+const isPruned = ({ path }: { readonly path: string }, { prune = [] }: DiffOptions): boolean =>
+  prune.includes(stackNameOfPath(path) ?? "");
+
+/** Lists the stacks and files that the operator prunes as ordinary safe changes. */
+const listPrunedEntries = (gone: readonly RemovedListEntry[], options: DiffOptions): readonly RawFieldChange[] =>
+  gone
+    .filter((entry) => isPruned(entry, options))
+    .map(({ path, list, entry }) => ({ path, class: "safe", name: list, old: entry }));
 
 /**
  * Accepts a change of kubernetes.version that only catches up with an upgrade already done. The change is recorded and
@@ -201,7 +214,7 @@ function findRemoved(
     removed.push({
       path: `manifests[${stack}].files[${file}].content`,
       name: `${stack}/${file}/${object}`,
-      hint: OBJECT_REMOVAL_HINT,
+      hint: pruneHint(stack),
     });
   }
   for (const name of vanished) {
@@ -265,7 +278,8 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const configs = { running: k0sConfigOf(running, addresses), proposal: k0sConfigOf(proposal, addresses) };
   const charts = listChartNames(configs.proposal);
   const vanished = findDroppedCharts(gone, { before: listChartNames(configs.running), after: charts }, options);
-  const removed = findRemoved({ running, proposal }, gone, vanished, options);
+  const removals = findRemoved({ running, proposal }, gone, vanished, options);
+  const removed = removals.filter((removal) => !isPruned(removal, options));
   const isRefusedClass = changes.some((change) => change.class === "immutable" || change.class === "own-verb");
   const isPatched = changes.some((change) => change.path === "k0s.patch");
   const overrides = isPatched
@@ -278,7 +292,7 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const isHandedOverEdited = isHandedOverStackEdited(options.handedOver, found);
   const isRefused = isRefusedClass || removed.length > 0 || mustOwn || isHandedOverEdited;
   const reason = isHandedOverEdited ? "handed-over" : mustOwn ? "patch-overrides" : undefined;
-  const fields = changes
+  const fields = [...changes, ...listPrunedEntries(gone, options)]
     .map((change) => toPublicChange(change, options.fingerprintKey, options))
     .concat(options.secretChanges ?? [], options.addressChange ?? [], options.growthChanges ?? [])
     .toSorted((a, b) => (a.path < b.path ? -1 : 1));
@@ -294,6 +308,7 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
     ...(reason === undefined ? {} : { reason }),
     fields,
     removed,
+    pruned: (options.prune ?? []).filter((stack) => removals.some(({ path }) => stackNameOfPath(path) === stack)),
     overrides,
     charts,
     vanished,

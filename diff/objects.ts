@@ -1,6 +1,6 @@
 /** Identifies the Kubernetes objects in manifest files the way k0s's manifest deployer does when it prunes. */
 import type { ManifestStack } from "../config/document.ts";
-import { parseManifestObjects, formatObjectName } from "../k0s/objects/batch.ts";
+import { type ManifestObject, parseManifestObjects, formatObjectName } from "../k0s/objects/batch.ts";
 
 /** Identifies a Kubernetes object as `KIND/[NAMESPACE/]NAME`. */
 export type ManifestObjectName = string;
@@ -8,6 +8,13 @@ export type ManifestObjectName = string;
 /** Lists the objects in a manifest file. The file is assumed to parse, because validation refuses those that do not. */
 export const listManifestObjectNames = (content: string): readonly ManifestObjectName[] =>
   parseManifestObjects(content).map(formatObjectName);
+
+/** Lists the objects in all files of a stack. */
+export const listStackObjects = ({ files }: ManifestStack): readonly ManifestObject[] =>
+  files.flatMap(({ content }) => parseManifestObjects(content));
+
+/** Returns the name of the stack if the field's path is at or below `manifests[NAME]`. */
+export const stackNameOfPath = (path: string): string | undefined => /^manifests\[([^\]]+)\]/.exec(path)?.[1];
 
 export interface RemovedManifestObject {
   readonly stack: string;

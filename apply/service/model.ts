@@ -40,6 +40,8 @@ export interface ApplyRequest {
   readonly text: string;
   /** True if the operator takes responsibility for the settings that k0s.patch overrides. */
   readonly acknowledgesPatch: boolean;
+  /** The manifest stacks from which objects may be deleted. */
+  readonly prune?: readonly string[] | undefined;
   readonly isDryRun: boolean;
   /**
    * True if every controller of the cluster gets the document. The node writes its files and restarts k0s only when

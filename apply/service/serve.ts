@@ -27,6 +27,7 @@ import { ADDRESS_MOVE_REFUSED_CODE } from "../move/plan.ts";
 import { planApplyFromNodeState, addHandEditsToPlan, addNextRunsToPlan } from "../plan-live.ts";
 import { runApplyOperation, runNodeUpdateOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
+import { addPruningToPlan, lintIdlePrunes } from "../prune/check.ts";
 import { findApplyRefusal } from "../refusal.ts";
 import { checkTunnelChanges, TUNNEL_REFUSED_CODE } from "../tunnel/check.ts";
 import { prepareTunnels } from "../tunnel/plan.ts";
@@ -121,12 +122,18 @@ async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Prom
   if (refusal !== undefined) return refusal;
   const coordination = await checkControllerCoordination(node, { ...request, plan: basePlan });
   if ("kind" in coordination) return coordination;
-  const filesPlan = await addHandEditsToPlan(node, await addNextRunsToPlan(node, basePlan, proposal), request);
+  const prunePlan = await addPruningToPlan(host, basePlan, request);
+  if ("kind" in prunePlan) return prunePlan;
+  const filesPlan = await addHandEditsToPlan(node, await addNextRunsToPlan(node, prunePlan, proposal), request);
   const plan = await addKubernetesNodeToPlan(node, filesPlan, { ...request, hostname: baseline.hostname });
   const warnings = [...secrets.value.warnings, ...lintOutdatedK0sVersion(proposal, baseline.k0sVersion)];
   const { unicastSourceIp } = baseline.addresses;
   const answer = {
-    ...buildApplyResponse(plan, proposal, [...request.findings, ...warnings]),
+    ...buildApplyResponse(plan, proposal, [
+      ...request.findings,
+      ...warnings,
+      ...(await lintIdlePrunes(host, plan, request)),
+    ]),
     ...coordination,
     ...mode.value.answer,
     ...(request.isRollingStep === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),

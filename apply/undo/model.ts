@@ -8,6 +8,7 @@ import type { K0sUnitName } from "../../k0s/paths.ts";
 import type { AppliedConfigBaseline, NodeClaim } from "../../state/model.ts";
 import type { Requester } from "../../api/records.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
+import type { PrunedStack } from "../prune/plan.ts";
 
 export interface UndoFileEntry {
   readonly path: string;
@@ -68,6 +69,8 @@ export interface UndoRecord {
    * older releases.
    */
   readonly newStacks?: readonly { readonly folder: string; readonly objects: readonly KubernetesObjectId[] }[];
+  /** What k0s deletes from the stacks that lose objects. */
+  readonly prunes?: readonly PrunedStack[];
   readonly restarts: readonly K0sUnitName[];
   /**
    * Set if k0s was waiting for a missing address. It will wait again with the old files, so a rollback does not wait

@@ -34,7 +34,7 @@ const PRIVATE_MODE = 0o600;
 interface SnapshotInput {
   readonly stateDir: string;
   readonly operation: string;
-  readonly plan: Pick<ApplyPlan, "files"> & Partial<Pick<ApplyPlan, "mode">>;
+  readonly plan: Pick<ApplyPlan, "files"> & Partial<Pick<ApplyPlan, "mode" | "prunes">>;
   readonly restarts: readonly K0sUnitName[];
   readonly documentSha256: string;
   readonly sourceSha256?: string;
@@ -91,6 +91,7 @@ export async function takeUndoSnapshot(host: Host, input: SnapshotInput): Promis
     files,
     newFolders: [...newFolders],
     newStacks: listNewStacksWithObjects([...newFolders], plan.files),
+    ...(plan.prunes && { prunes: plan.prunes }),
     restarts: input.restarts,
     ...(plan.mode?.kind === "move" && { ...(plan.mode.node.isHeld && { wasHeld: true }), isMove: true }),
     timers: {

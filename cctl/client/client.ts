@@ -319,7 +319,7 @@ export function errorFromResponse(nodeName: string, status: number, json: unknow
   const differing = (body.differences ?? []).map(({ message, diff = "" }) =>
     [message, ...diff.split("\n").filter((line) => line !== "")].map((line) => escapeControlChars(line)).join("\n    "),
   );
-  const details = [...problems, ...fields, ...removed, ...differing].flatMap((text) => text.split("\n"));
+  const details = [...problems, ...fields, ...new Set(removed), ...differing].flatMap((text) => text.split("\n"));
   if (body.operation !== undefined) details.push(`operation: ${escapeControlChars(body.operation)}`);
   return appError(
     code,

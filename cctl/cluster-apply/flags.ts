@@ -5,7 +5,8 @@ import { findClosestWord, isDnsName } from "../../config/names.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { shellQuote } from "../../lib/core/shell-quote.ts";
+import { PRUNE_FLAG, readPruneFlag } from "../actions/prune.ts";
+import { formatCommand } from "../cli/suggested-command.ts";
 import { readParallelFlag } from "../engine/parallel.ts";
 import { DEFAULT_ROLLOUT_TIME_LIMIT } from "../engine/model.ts";
 import type { ApplyRequest } from "./model.ts";
@@ -18,6 +19,7 @@ export const REQUEST_FLAGS: readonly FlagSpec[] = [
   nameFlag("replace", "Remove the member of this name, then join the file's machine in its place"),
   nameFlag("move", "Move this machine to its new address, keeping its data"),
   nameFlag("skip", "Leave out this machine, which is off; the next run catches it up"),
+  PRUNE_FLAG,
   { name: "restore", help: "Restore the cluster from its newest good backup, onto blank machines" },
   { name: "backup", value: "BACKUP", help: "Restore this file, or the backup of this name at the destination" },
   nameFlag("powered-off", "With --restore and --yes, confirm that this old controller is off"),
@@ -34,8 +36,6 @@ export const REQUEST_FLAGS: readonly FlagSpec[] = [
 
 /** The flags whose names must be machines of the file. */
 const LISTED_NAME_FLAGS = ["replace", "move", "skip"] as const;
-/** A suggested command has none of these, so that it shows its plan and asks. */
-const FLAGS_NOT_REPEATED = new Set(["file", "dry-run", "yes", "output"]);
 
 export function readApplyRequest(
   args: ParsedArguments,
@@ -48,6 +48,8 @@ export function readApplyRequest(
     return fail("usage", `invalid --confirm-within: expected ${CONFIRM_WITHIN_RANGE.words}`);
   const parallel = readParallelFlag(flags);
   if (!parallel.ok) return parallel;
+  const prune = readPruneFlag(args);
+  if (!prune.ok) return prune;
   const names = checkNames(args, cluster);
   if (!names.ok) return names;
   const stray = ["backup", "powered-off", VERSION_SKEW_FLAG.name].find(
@@ -61,7 +63,7 @@ export function readApplyRequest(
     return fail("usage", "--rollback-data cannot be combined with --restore; restore the cluster first");
   const poweredOff = hasYesFlag ? readNames(args, "powered-off") : undefined;
   return ok({
-    command: formatCommand(args),
+    command: formatCommand("cctl cluster apply", args),
     file: flags.get("file") ?? "",
     isDryRun: flags.has("dry-run"),
     addsStorage: flags.has("add-storage"),
@@ -73,6 +75,7 @@ export function readApplyRequest(
     move: readNames(args, "move"),
     rollBackData,
     skip,
+    prune: prune.value,
     parallel: parallel.value,
     confirmWithin,
     acknowledgesPatch: flags.has("own-patch"),
@@ -117,13 +120,4 @@ function checkListedName(flag: string, name: string, listed: readonly string[]):
   return fail("usage", `invalid --${flag} '${name}': the cluster file lists no machine of this name`, {
     hint: closest === undefined ? "pass the name that the machine has in the file" : `did you mean ${closest}?`,
   });
-}
-
-function formatCommand({ flags, repeated }: ParsedArguments): string {
-  const words = [...flags].flatMap(([flag, last]) =>
-    FLAGS_NOT_REPEATED.has(flag)
-      ? []
-      : (repeated?.get(flag) ?? [last]).flatMap((value) => [`--${flag}`, ...(value === "" ? [] : [shellQuote(value)])]),
-  );
-  return ["cctl cluster apply -f", shellQuote(flags.get("file") ?? ""), ...words].join(" ");
 }

@@ -39,6 +39,8 @@ export interface ApplyRequest {
   readonly move: ReadonlySet<string>;
   /** The add-ons and stacks whose data goes back to before their change. */
   readonly rollBackData: ReadonlySet<string>;
+  /** The manifest stacks from which objects may be deleted. */
+  readonly prune: readonly string[];
   /** How many workers change together. Absent unless the operator chose a number. */
   readonly parallel: number | undefined;
   readonly confirmWithin: string;

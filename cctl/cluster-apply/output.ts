@@ -14,7 +14,7 @@ import { formatClusterLabel } from "../output/cluster-label.ts";
 import { formatFirstBootPlan } from "../output/first-boot.ts";
 import { type HubPeer, formatHubPeers } from "../output/hub-peers.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
-import { formatApplyPlan } from "../output/plan.ts";
+import { findLastingWarnings, formatApplyPlan } from "../output/plan.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
 import { formatStrandedVolumes } from "../output/stranded-volumes.ts";
 import { listVolumeRestoreLines } from "../output/volume-restore.ts";
@@ -223,10 +223,10 @@ function formatChanges(machines: readonly PlannedMachine[], paint: Colorizer): r
 export const formatNodeWarnings = ({ machines }: ClusterPlan): readonly string[] =>
   machines.flatMap(({ machine, action, answer, status, client }) => {
     if (action !== "none" || !status.bootstrapped) return [];
-    const secrets = (answer?.warnings ?? []).filter(({ code }) => code === "secret-changed").map(formatFinding);
+    const warnings = (answer === undefined ? [] : findLastingWarnings(answer)).map(formatFinding);
     const drift =
       status.config.state === "drifted" ? [`warning: the node has drifted; see cctl diff ${client.name}`] : [];
-    return [...secrets, ...drift].map((text) => `${machine.name}: ${escapeControlChars(text, "line-feeds")}`);
+    return [...warnings, ...drift].map((text) => `${machine.name}: ${escapeControlChars(text, "line-feeds")}`);
   });
 
 export function listDroppedPeers({ machines }: ClusterPlan): readonly string[] {

@@ -8,6 +8,7 @@ import type { CctlContext } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
 import { refuseIfChangePending } from "../actions/confirm.ts";
 import { prepareCopyStep } from "../applications/single-apply.ts";
+import { type PruneRequest, explainPruneRefusal, readPruneRequest, toPruneFields } from "../actions/prune.ts";
 import { requireRecordedTogether } from "../nodes/same-cluster.ts";
 import { formatLabels, restartsController } from "../engine/model.ts";
 import { isLeaderHostname, orderLeaderLast } from "../engine/order.ts";
@@ -42,6 +43,8 @@ export async function rollOutDocumentToControllers(
     return fail("usage", `applying to several controllers requires --file FILE and does not accept ${excludedFlags}`);
   }
   if (flags.has("tunnel")) return fail("usage", "--tunnel takes one node, because each node has its own tunnel");
+  const request = readPruneRequest(args);
+  if (!request.ok) return request;
   const document = await readValidatedDocument(context, file, "node in service");
   if (!document.ok) return document;
   const blocks = extractClusterWideBlocks(document.value.text);
@@ -49,9 +52,10 @@ export async function rollOutDocumentToControllers(
   const body: ApplyBody = {
     blocks: blocks.value,
     coordinated: true,
+    ...toPruneFields(request.value.prune),
     ...(flags.has("own-patch") ? { acknowledge: true } : {}),
   };
-  const planned = await dryRunOnControllers(context, positionals, body, document.value);
+  const planned = await dryRunOnControllers(context, positionals, { ...request.value, body }, document.value);
   if (!planned.ok) return planned;
   const nodes = planned.value;
   const changed = orderLeaderLast(
@@ -97,7 +101,7 @@ export async function rollOutDocumentToControllers(
 async function dryRunOnControllers(
   context: CctlContext,
   addresses: readonly string[],
-  body: ApplyBody,
+  { body, ...request }: PruneRequest & { readonly body: ApplyBody },
   { cluster, chartFiles }: DocumentFile,
 ): Promise<Result<readonly PlannedController[], AppError>> {
   const loaded = await loadNodes(context, addresses, readLiveNode);
@@ -121,7 +125,7 @@ async function dryRunOnControllers(
       nodes.push({ ...node, hostname: status.hostname, body: sent, plan, etag, ...(controlPlane && { controlPlane }) });
     } else if (planned.error.code === "unreachable") {
       return nothingChangedError(label, "could not be queried", planned.error);
-    } else refusals.push({ label, error: planned.error });
+    } else refusals.push({ label, error: explainPruneRefusal(planned.error, client, request) });
   }
   if (refusals.length > 0) {
     return fail("refused", `refused by ${formatLabels(refusals)}; nothing was changed on any node`, {

@@ -18,6 +18,13 @@ import {
 } from "../actions/confirm.ts";
 import { sendFirstDocument } from "../actions/first-document.ts";
 import { type NodeApiWriteOutcome, followOperation, sendWriteWithProgress } from "../shell/follow.ts";
+import {
+  PRUNE_FLAG,
+  explainPruneRefusal,
+  formatApplyCommand,
+  readPruneRequest,
+  toPruneFields,
+} from "../actions/prune.ts";
 import { sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import {
   type SecretsByName,
@@ -78,6 +85,7 @@ export const applyCommands: readonly CctlCommand[] = [
       },
       controllerFlag,
       secretFlagSpec,
+      PRUNE_FLAG,
       ownPatchFlag,
       tunnelFlag,
       JOIN_KUBERNETES_FLAG,
@@ -110,6 +118,8 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (file === undefined && !isPrevious && args.flags.has("secret")) return applySecrets(context, args);
   if ((file === undefined) !== isPrevious)
     return fail("usage", "apply requires exactly one of --file FILE and --previous");
+  const request = readPruneRequest(args);
+  if (!request.ok) return request;
   const localDocument = file === undefined ? undefined : await readValidatedDocument(context, file, "node in service");
   if (localDocument !== undefined && !localDocument.ok) return localDocument;
   const explicit = await readSecretFlags(context, args, localDocument?.value);
@@ -123,6 +133,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     document: text.value,
     ...(confirmWithin === undefined ? {} : { confirmWithin }),
     ...toPermissionFields(args),
+    ...toPruneFields(request.value.prune),
   };
   const { label } = client.value;
   // In a dry run the node plans as if it had the secrets, but does not store them.
@@ -138,8 +149,10 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
       isDryRun && ifMatch ? { ...consent, "If-Match": ifMatch } : consent,
     );
   const firstPlan = await planWith(explicit.value);
-  if (!firstPlan.ok)
-    return err(explainIfTunnelsUnsupported(explainIfSecretsUnsupported(firstPlan.error, label), client.value));
+  if (!firstPlan.ok) {
+    const error = explainPruneRefusal(firstPlan.error, client.value, request.value);
+    return err(explainIfTunnelsUnsupported(explainIfSecretsUnsupported(error, label), client.value));
+  }
   const { status, missingSecrets = [] } = firstPlan.value.json;
   if (!isDryRun && status === "unchanged") {
     const noPendingChange = await refuseIfChangePending(client.value);
@@ -272,8 +285,8 @@ const quoteEtag = (etag: string | undefined): string | undefined =>
 
 /** Sends secrets without a document, for the document that the node already has. */
 async function applySecrets(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const other = ["if-match", "confirm-within", "controller", "own-patch", "tunnel", "kubernetes"].find((flag) =>
-    args.flags.has(flag),
+  const other = ["if-match", "confirm-within", "controller", "own-patch", "tunnel", "kubernetes", "prune"].find(
+    (flag) => args.flags.has(flag),
   );
   if (other !== undefined) return fail("usage", `--${other} applies only to a document; also pass --file FILE`);
   const secrets = await readSecretFlags(context, args);
@@ -337,7 +350,10 @@ async function diff(context: CctlContext, args: ParsedArguments): Promise<Result
     ...toPermissionFields(args),
   };
   const planned = await client.value.post("/v1/config?dryRun=true", body);
-  if (!planned.ok) return { ok: false, error: explainIfTunnelsUnsupported(planned.error, client.value) };
+  if (!planned.ok) {
+    const error = explainPruneRefusal(planned.error, client.value, { command: formatApplyCommand(args), prune: [] });
+    return err(explainIfTunnelsUnsupported(error, client.value));
+  }
   printResponse(context, planned.value, (answer) => formatApplyPlan(answer, client.value.label, context.paint));
   const plan = planned.value.json;
   const isSame =

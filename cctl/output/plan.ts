@@ -9,12 +9,16 @@ import { type Colorizer, escapeControlChars } from "./printable.ts";
 export const findChangedSecretWarnings = ({ warnings }: ApplyAnswer): readonly Finding[] =>
   warnings.filter(({ code }) => code === "secret-changed");
 
+/** Returns the warnings that matter even if the apply has nothing to change. */
+export const findLastingWarnings = ({ warnings }: ApplyAnswer): readonly Finding[] =>
+  warnings.filter(({ code }) => code === "secret-changed" || code === "prune");
+
 const warningLines = (warnings: readonly Finding[]): readonly string[] =>
   warnings.flatMap((warning) => formatFinding(warning).split("\n")).map((line) => `  ${escapeControlChars(line)}`);
 
 export function formatApplyPlan(answer: ApplyAnswer, label: string, paint: Colorizer): string {
   if (answer.status === "unchanged" && answer.kubernetesNode === undefined)
-    return [`${label}: unchanged, nothing to do`, ...warningLines(findChangedSecretWarnings(answer)), ""].join("\n");
+    return [`${label}: unchanged, nothing to do`, ...warningLines(findLastingWarnings(answer)), ""].join("\n");
   const lines = [`plan for ${label}`];
   for (const field of answer.fields) lines.push(fieldLine(field, paint));
   for (const file of answer.files) {

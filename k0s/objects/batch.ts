@@ -118,17 +118,24 @@ export function parseKubectlBatch(
   return { found: parsed["kind"] === "List" && Array.isArray(items) ? items : [parsed], unknownKinds };
 }
 
-/** Finds an object in a batch lookup's result, whichever version of its API group the cluster returned. */
-export function findLiveObject(wanted: KubernetesObjectId, { found }: KubectlBatchResult): unknown {
-  const group = (apiVersion: string): string => (apiVersion.includes("/") ? (apiVersion.split("/")[0] ?? "") : "");
-  return found.find((object) => {
-    const namespace = textAt(object, "metadata", "namespace");
-    return (
-      textAt(object, "kind") === wanted.kind &&
-      group(textAt(object, "apiVersion")) === group(wanted.apiVersion) &&
-      textAt(object, "metadata", "name") === wanted.name &&
-      // A cluster-scoped object has no namespace, even if its manifest names one.
-      (namespace === "" || namespace === wanted.namespace)
-    );
-  });
-}
+export const apiGroupOf = ({ apiVersion }: Pick<KubernetesObjectId, "apiVersion">): string =>
+  apiVersion.includes("/") ? (apiVersion.split("/")[0] ?? "") : "";
+
+/** Returns true if the cluster's object is the wanted one, whichever version of its API group the cluster returned. */
+export const isSameObject = (wanted: KubernetesObjectId, live: KubernetesObjectId): boolean =>
+  live.kind === wanted.kind &&
+  live.name === wanted.name &&
+  apiGroupOf(live) === apiGroupOf(wanted) &&
+  // A cluster-scoped object has no namespace, even if its manifest names one.
+  (live.namespace === "" || live.namespace === wanted.namespace);
+
+/** Finds an object in a batch lookup's result. */
+export const findLiveObject = (wanted: KubernetesObjectId, { found }: KubectlBatchResult): unknown =>
+  found.find((object) =>
+    isSameObject(wanted, {
+      apiVersion: textAt(object, "apiVersion"),
+      kind: textAt(object, "kind"),
+      namespace: textAt(object, "metadata", "namespace"),
+      name: textAt(object, "metadata", "name"),
+    }),
+  );

@@ -143,7 +143,13 @@ export async function applyConfigPartFiles(
     pendingHooks.push([hooks, changed]);
   }
   const inOrder = [...NODE_CONFIG_PARTS, undefined].flatMap((part) => byPart.get(part) ?? []);
-  const written = await writeFiles(host, inOrder);
+  // A running k0s would delete the objects of a renamed manifest file if it saw neither the old file nor the new one.
+  const isLast = ({ path, content }: DesiredFile): number =>
+    Number(content === undefined && findConfigPartForPath(path)?.name === "manifests");
+  const written = await writeFiles(
+    host,
+    inOrder.toSorted((a, b) => isLast(a) - isLast(b)),
+  );
   if (!written.ok) return written;
   if (files.some(({ path }) => path.startsWith(`${SYSTEMD_UNIT_DIRECTORY}/`))) {
     const reloaded = await host.systemd.daemonReload();

@@ -166,7 +166,7 @@ test("keeps the directory of a rolled-back stack until its objects are gone, so 
   const node = controller("");
   const [object] = parseManifestObjects(MAP);
   if (object === undefined) throw new Error("no object");
-  const clusterObjects = node.stacks.there as Map<string, typeof object>;
+  const clusterObjects = node.stacks.there;
   clusterObjects.set("ConfigMap/shop/c", object);
   await node.host.files.mkdir(STACK_DIRECTORY, { mode: 0o755 });
   const { whole: _whole, ...id } = object;
@@ -184,4 +184,30 @@ test("keeps the directory of a rolled-back stack until its objects are gone, so 
   clusterObjects.clear();
   await runWatch(node, [[5 * MINUTE, () => undefined]], createInMemoryState(), []);
   expect(await node.host.files.stat(STACK_DIRECTORY)).toEqual({ ok: true, value: null });
+});
+
+test("has k0s create a pruned object again that was still terminating when its apply was rolled back", async () => {
+  const node = controller(MAP);
+  const [object] = parseManifestObjects(MAP);
+  if (object === undefined) throw new Error("no object");
+  const { whole: _whole, ...id } = object;
+  const prunes = [{ stack: STACK_DIRECTORY.split("/").at(-1), objects: [id], isDropped: false }];
+  const record = { operation: "op1", atMs: 0, state: "undone", files: [], prunes };
+  node.host.put("/var/lib/corium/undo/op1/record.json", JSON.stringify(record));
+  await node.host.clock.sleep(60_000);
+  node.stacks.find(node.host, "");
+  node.stacks.there.set("ConfigMap/shop/c", { ...object, whole: { metadata: { deletionTimestamp: "now" } } });
+
+  const finishDeletion = (): void => node.stacks.there.clear();
+  await runWatch(
+    node,
+    [
+      [5 * MINUTE, finishDeletion],
+      [10 * MINUTE, () => undefined],
+    ],
+    createInMemoryState(),
+    [],
+  );
+  expect([...node.stacks.there.keys()]).toEqual(["ConfigMap/shop/c"]);
+  expect(node.stacks.tries()).toBe(2);
 });

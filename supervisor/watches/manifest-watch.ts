@@ -5,7 +5,8 @@
  */
 import { describeProblemEvent } from "../../api/checks/report.ts";
 import type { HealthProblem } from "../../api/checks/model.ts";
-import { removeRolledBackStacks } from "../../apply/undo/remove-stacks.ts";
+import { recreatePrunedObjects } from "../../apply/undo/recreate-pruned.ts";
+import { removeEmptiedStacks } from "../../apply/undo/remove-stacks.ts";
 import {
   areMissingKindsAvailable,
   readManifestRejections,
@@ -78,11 +79,13 @@ export function createManifestStackReconciler(watch: ManifestWatchDependencies):
     {},
   );
   const leaving = new Map<string, number>();
+  const quietPolls = new Map<string, number>();
   const repairCoreDns = createCoreDnsRepair(watch);
 
   async function poll(): Promise<void> {
     const isBusy = (): boolean => state.operations.running() !== undefined;
-    await removeRolledBackStacks(host, stateDir, { seen: leaving, isBusy });
+    await removeEmptiedStacks(host, stateDir, { seen: leaving, isBusy });
+    await recreatePrunedObjects(host, stateDir, { quietPolls, isBusy });
     if (watch.isController()) await repairCoreDns();
     const names = stacks();
     const mainPid = names.length === 0 ? undefined : await findRunningK0sPid();

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, setDefaultTimeout } from "bun:
 import { stringify } from "yaml";
 import { startCniHandover } from "../../apply/handover/hand-over.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
-import { removeRolledBackStacks } from "../../apply/undo/remove-stacks.ts";
+import { removeEmptiedStacks } from "../../apply/undo/remove-stacks.ts";
 import { refreshCniHandoverCondition, planCniHandover } from "../../apply/handover/inspect.ts";
 import {
   areMissingKindsAvailable,
@@ -199,7 +199,7 @@ testNeeding(
     const clock = { ...host.clock, monotonicMs: () => performance.now() * 60 };
     const seen = new Map<string, number>();
     const tidy = () =>
-      removeRolledBackStacks({ ...host, clock }, dependencies.paths.stateDir, { seen, isBusy: () => false });
+      removeEmptiedStacks({ ...host, clock }, dependencies.paths.stateDir, { seen, isBusy: () => false });
     await until("the folder is gone", async () => {
       await tidy();
       return !(await host.files.list("/var/lib/k0s/manifests/site")).ok;

@@ -8,6 +8,7 @@ import { type AppError, hasErrorCode } from "../../../lib/core/app-error.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { collectResults, ok } from "../../../lib/core/result.ts";
 import { planNodeMove } from "../../actions/move-node.ts";
+import { toPruneFields } from "../../actions/prune.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
@@ -83,7 +84,7 @@ async function dryRunDocument(
     document: text,
     ...toGrowFields(one, endpoint, request),
     ...toTunnelFields(one, request),
-    ...(runsControlPlane(one) && { coordinated: true }),
+    ...(runsControlPlane(one) && { coordinated: true, ...toPruneFields(request.prune) }),
     ...(request.acknowledgesPatch && { acknowledge: true }),
   };
   const files = listSecretFiles(one);

@@ -5,6 +5,7 @@ import { MISSING_CHART_FILE_HINT } from "../../../config/messages/addons.ts";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef } from "../../../config/secret-files.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
+import { explainPruneRefusal } from "../../actions/prune.ts";
 import type { SecretsByName } from "../../actions/secrets.ts";
 import type { ApiResponse } from "../../client/client.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
@@ -95,7 +96,7 @@ function explainRefusal({ machine, status, client }: RenderedMachine, error: App
       `drain it, reset it and join it again: ${request.command} --replace ${machine.name}`,
     );
   }
-  return problemFromError(stripNodeNameFromError(client.label, error));
+  return problemFromError(stripNodeNameFromError(client.label, explainPruneRefusal(error, client, request)));
 }
 
 export const lintMissingSecrets = (needed: readonly SecretFileRef[], secrets: SecretsByName): Finding[] =>

@@ -12,6 +12,7 @@ import type { Finding } from "../../../lib/core/finding.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import { formatNodeAddress } from "../../../lib/core/node-address.ts";
 import { addressAfterMove, isOldAddress } from "../../actions/move-address.ts";
+import { toPruneFields } from "../../actions/prune.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
 import {
@@ -50,7 +51,7 @@ export function buildMoveDryRun(one: PlannedMachine, dryRun: DryRun, request: Ap
     document: one.text,
     move: canHaveMultipleControllers(one.document) && hasPeersOrVip(one) ? { skipQuorumCheck: true } : {},
     secrets: one.secrets,
-    ...(mayChangeSharedSettings && { coordinated: true }),
+    ...(mayChangeSharedSettings && { coordinated: true, ...toPruneFields(request.prune) }),
     ...(request.acknowledgesPatch && { acknowledge: true }),
   };
 }

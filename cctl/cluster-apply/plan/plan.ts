@@ -3,6 +3,7 @@ import { extractClusterWideBlocks } from "../../../config/with-blocks.ts";
 import { changesClusterContent } from "../../../diff/cluster-content.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { planApplicationPhases } from "../../applications/phases.ts";
+import { toPruneFields } from "../../actions/prune.ts";
 import { type NodeSnapshot, formatLabels, restartsController, runsControlPlane } from "../../engine/model.ts";
 import type { NodeChange, RollingChangePhase } from "../../engine/rolling-change.ts";
 import {
@@ -205,7 +206,11 @@ function changeSharedSettings(snapshot: ClusterSnapshot): ApplyPhase {
   const nodes = toNodeChanges(snapshot, controllers.filter(changesSharedSettings), ({ text, label }) => {
     const blocks = extractClusterWideBlocks(text);
     if (!blocks.ok) throw new Error(`the rendered document of ${label} is invalid: ${blocks.error.message}`);
-    return { blocks: blocks.value, ...(controllers.length > 1 && { coordinated: true }) };
+    return {
+      blocks: blocks.value,
+      ...toPruneFields(snapshot.request.prune),
+      ...(controllers.length > 1 && { coordinated: true }),
+    };
   });
   return {
     kind: "shared-change",

@@ -3,6 +3,7 @@ import { z } from "zod";
 import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../../api/confirmation.ts";
 import type { ApplyMode } from "../../../apply/mode.ts";
 import { parseIp } from "../../../config/ip.ts";
+import { isDnsLabel } from "../../../config/names.ts";
 import { hostnameOrIpSchema } from "../../../config/schema/fields.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { mergeClusterWideBlocks } from "../../../config/with-blocks.ts";
@@ -91,6 +92,11 @@ export const applyRequestBodySchema = z.strictObject({
     .boolean()
     .optional()
     .meta({ description: "accept responsibility for the settings that the patch overrides" }),
+  prune: z
+    .array(z.string().refine(isDnsLabel, "expected the name of a manifest stack"))
+    .readonly()
+    .optional()
+    .meta({ description: "the manifest stacks from which the document may drop objects, which k0s then deletes" }),
   secrets: requestSecretsSchema.optional(),
 });
 type ApplyConfigRequest = z.output<typeof applyRequestBodySchema>;
@@ -172,6 +178,7 @@ export async function handleApplyConfig(
   const request = {
     text: text.value,
     acknowledgesPatch: body.acknowledge === true,
+    prune: body.prune && [...new Set(body.prune)],
     isDryRun,
     secrets,
     ...(body.coordinated === true ? { isCoordinated: true } : {}),

@@ -1,4 +1,5 @@
 /** The commands that the fake k0s knows. The first entry that matches a command's first words runs it. */
+import { LIVE_OBJECT_TEMPLATE } from "../../../k0s/objects/live.ts";
 import { fakeJoinToken, fakeKubeconfig } from "./access.ts";
 import { formatList, k0sError, notFound, startsWithWords } from "./call.ts";
 import { leaveEtcd, listLeases, listMembers } from "./control-plane.ts";
@@ -58,7 +59,11 @@ const COMMANDS = Object.entries<K0sCommand>({
     charts.pending.delete(`${flag("-n")} ${release} ${version}`);
     return "";
   },
-  "kubectl get": getObject,
+  "kubectl api-resources": () => "configmaps\nnamespaces\n",
+  "kubectl get": (call, k0s) =>
+    call.flag("-o") === LIVE_OBJECT_TEMPLATE
+      ? k0s.stacks.list(call.host, call.resource, call.flag("-l"))
+      : getObject(call, k0s),
   // Every other deletion is accepted and has no effect.
   "kubectl delete": () => "",
 });

@@ -2,6 +2,7 @@
  * Simulates k0s's manifest applier as it was observed: it tries ten times in a minute, and then stops until a file
  * changes.
  */
+import { getValueAtPath } from "../../../config/path.ts";
 import { K0S_MANIFESTS_DIR } from "../../../k0s/paths.ts";
 import {
   apiKindKey,
@@ -17,7 +18,23 @@ const SECOND = 1_000;
 /** The time of each attempt, measured from the first. */
 const TRIES_MS = [0, 1, 3, 6, 10, 15, 22, 30, 40, 55].map((seconds) => seconds * SECOND);
 
+/** An object that no stack has applied has no `stack`. */
+type FakeObject = ManifestObject & { readonly stack?: string };
+
+const metadataOf = ({ whole }: FakeObject, field: string): unknown => getValueAtPath(whole, ["metadata", field]);
+
+/** An object's UID is its display name. */
+function formatListing(objects: readonly FakeObject[]): string {
+  const rows = objects.map((object) => {
+    const lists = ["ownerReferences", "finalizers"].map((field) => JSON.stringify(metadataOf(object, field)) ?? "");
+    return [object.apiVersion, object.kind, object.namespace, object.name, formatObjectName(object), ...lists];
+  });
+  return rows.map((row) => `${row.join("\t")}\n`).join("");
+}
+
 export interface FakeStacks {
+  /** Handles a listing with `LIVE_OBJECT_TEMPLATE`: of the stack in `selector`, or else of the `resources`. */
+  list(fake: FakeHost, resources: string, selector: string | undefined): K0sOutput;
   /** Handles `k0s kubectl get -f -`. */
   find(fake: FakeHost, query: string): K0sOutput;
   readonly journalctl: FakeProgram;
@@ -26,7 +43,7 @@ export interface FakeStacks {
   /** Maps an object's display name to the reason why the cluster rejects it. */
   readonly refused: Map<string, string>;
   /** The objects in the cluster, by display name. */
-  readonly there: ReadonlyMap<string, ManifestObject>;
+  readonly there: Map<string, FakeObject>;
   readonly tries: () => number;
 }
 
@@ -34,7 +51,7 @@ export interface FakeStacks {
 export function fakeStacks({ delayMs = SECOND } = {}): FakeStacks {
   const unknownKinds = new Set<string>();
   const refused = new Map<string, string>();
-  const there = new Map<string, ManifestObject>();
+  const there = new Map<string, FakeObject>();
   const lines: { readonly atMs: number; readonly text: string }[] = [];
   /** For each stack, the change that k0s is applying and the number of attempts made. */
   const runs = new Map<string, { readonly stamp: string; readonly startedMs: number; tried: number }>();
@@ -49,10 +66,13 @@ export function fakeStacks({ delayMs = SECOND } = {}): FakeStacks {
         return [`mapping error: no matches for kind "${object.kind}" in version "${object.apiVersion}"`];
       }
       if (reason !== undefined) return [`cannot create resource ${object.name}: ${reason}`];
-      there.set(name, object);
+      there.set(name, { ...object, stack });
       return [];
     });
-    if (errors.length === 0) return true;
+    if (errors.length === 0) {
+      prune(stack, wanted);
+      return true;
+    }
     const error = `component=applier-${stack} error=${JSON.stringify(errors.join("\n"))}`;
     lines.push({
       atMs,
@@ -62,14 +82,23 @@ export function fakeStacks({ delayMs = SECOND } = {}): FakeStacks {
     return false;
   }
 
+  /** An object with a finalizer stays, because no controller removes it. */
+  function prune(stack: string, wanted: readonly ManifestObject[]): void {
+    const kept = new Set(wanted.map(formatObjectName));
+    for (const [name, object] of there) {
+      const isHeld = (metadataOf(object, "finalizers") ?? metadataOf(object, "ownerReferences")) !== undefined;
+      if (object.stack === stack && !kept.has(name) && !isHeld) there.delete(name);
+    }
+  }
+
   /**
    * Runs every attempt that is due by now. Doing this lazily is safe, because nothing observes the state in between.
    */
   function catchUp(fake: FakeHost): void {
     const paths = fake.paths(K0S_MANIFESTS_DIR).filter((path) => path.endsWith(".yaml"));
-    for (const stack of new Set(paths.map((path) => path.split("/").at(-2) ?? ""))) {
+    for (const stack of new Set([...runs.keys(), ...paths.map((path) => path.split("/").at(-2) ?? "")])) {
       const files = paths.filter((path) => path.startsWith(`${K0S_MANIFESTS_DIR}/${stack}/`));
-      const touchedMs = Math.max(...files.map((path) => fake.node(path)?.mtimeMs ?? 0));
+      const touchedMs = Math.max(0, ...files.map((path) => fake.node(path)?.mtimeMs ?? 0));
       // The fake clock may stand still between two writes, so the content counts too.
       const texts = files.map((path) => fake.text(path) ?? "");
       const stamp = [touchedMs, ...files, ...texts].join(" ");
@@ -95,7 +124,9 @@ export function fakeStacks({ delayMs = SECOND } = {}): FakeStacks {
       if (copy === undefined) return [];
       const { apiVersion, kind, name, namespace, whole } = copy;
       const annotations = { "k0s.k0sproject.io/last-applied-configuration": JSON.stringify(whole) };
-      return [{ apiVersion, kind, metadata: { name, ...(namespace === "" ? {} : { namespace }), annotations } }];
+      const live = ["ownerReferences", "deletionTimestamp"].map((field) => [field, metadataOf(copy, field)] as const);
+      const more = { uid: formatObjectName(copy), ...Object.fromEntries(live), annotations };
+      return [{ apiVersion, kind, metadata: { name, ...(namespace === "" ? {} : { namespace }), ...more } }];
     });
     const stderr = unknown
       .map(({ kind, apiVersion }) => `error: no matches for kind "${kind}" in version "${apiVersion}"\n`)
@@ -109,6 +140,14 @@ export function fakeStacks({ delayMs = SECOND } = {}): FakeStacks {
     there,
     tries: () => tries,
     find,
+    list(fake, resources, selector) {
+      catchUp(fake);
+      const isListed = ({ kind, stack }: FakeObject): boolean =>
+        selector === undefined
+          ? resources.split(",").includes(`${kind.toLowerCase()}s`)
+          : selector.endsWith(`=${stack}`);
+      return formatListing([...there.values()].filter(isListed));
+    },
     journalctl: ({ argv }, fake) => {
       catchUp(fake);
       const sinceMs = Number(argv.find((each) => each.startsWith("--since=@"))?.slice("--since=@".length)) * SECOND;
