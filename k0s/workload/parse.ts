@@ -1,5 +1,7 @@
 /** Keeps the few fields of workloads, pods and Nodes that the health checks need. */
 import { getValueAtPath } from "../../config/path.ts";
+import type { StopHolder } from "../applications/model.ts";
+import { isWorkloadStopped, parseStopRecord } from "../applications/parse.ts";
 import { listPodClaims } from "../volumes/pod-claims.ts";
 import { type Cause, describeFailedCreate, findPodCause } from "./cause.ts";
 import { conditionOf, countAt, labelsAt, listAt, textAt, timeAt } from "./fields.ts";
@@ -34,6 +36,8 @@ export interface WorkloadStatus extends WorkloadIdentity {
   readonly isRollingOut: boolean;
   /** Set if a Deployment's pods cannot be created. The other kinds report that only in events. */
   readonly failure: Cause | undefined;
+  /** Set while Corium keeps the workload stopped. */
+  readonly stoppedFor: StopHolder | undefined;
 }
 
 export interface PodStatus {
@@ -120,6 +124,7 @@ export function parseWorkloadStatus(kind: WorkloadKind, object: unknown): Worklo
     updated,
     isRollingOut: hasUnfinishedRollout(kind, object, wanted, updated),
     failure: failure === undefined ? undefined : describeFailedCreate(failure),
+    stoppedFor: kind !== "Pod" && isWorkloadStopped(kind, object) ? parseStopRecord(object) : undefined,
   };
 }
 

@@ -30,6 +30,8 @@ export interface SurveySettings {
 
 export interface SurveyFinding extends Pick<Shortage, "verdict" | "cause"> {
   readonly workload: UnreadyWorkload;
+  /** If Corium has stopped the workload, the command that continues and starts it. */
+  readonly resumeCommand?: string;
 }
 
 export interface Survey {
@@ -143,6 +145,7 @@ export function createWorkloadSurvey(host: Host): (settings: SurveySettings) => 
   const needsAttention = (workload: ListedWorkload): boolean =>
     workload.status === undefined ||
     hasTooFewPods(workload.status) ||
+    workload.status.stoppedFor !== undefined ||
     memories.has(workload.id) ||
     (workload.origin !== undefined && versions.get(workload.id) !== versionOf(workload));
 
@@ -173,6 +176,11 @@ export function createWorkloadSurvey(host: Host): (settings: SurveySettings) => 
     const findings = watched.value.flatMap((workload) => {
       const { id, kind, status } = workload;
       if (status === undefined) return toFinding(workload, { message: `${kind} not found`, verdict: "fault" });
+      if (status.stoppedFor !== undefined) {
+        const { holder, command } = status.stoppedFor;
+        const message = `stopped for an unfinished change: ${holder}`;
+        return { ...toFinding(workload, { message, verdict: "fault" }), resumeCommand: command };
+      }
       const shortage = evaluateWorkload(status, evidence.get(id) ?? { pods: undefined }, cluster, previous.get(id));
       if (shortage === undefined) return [];
       memories.set(id, shortage.memory);

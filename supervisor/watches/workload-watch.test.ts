@@ -36,6 +36,25 @@ const buildNamespace = (name: string, value: string): CapturedObject => ({
 const setNodeReady = (objects: readonly CapturedObject[], status: string, message = ""): void =>
   void (pick(objects, "Node").status = { conditions: [{ type: "Ready", status, message }] });
 
+test("a workload that stays stopped for a restore is a fault, and the recorded command is its fix", async () => {
+  const cluster = await createWatchedCluster();
+  const objects = loadCapturedCase("running");
+  const deployment = pick(objects, "Deployment");
+  const { spec, status } = deployment;
+  Object.assign(deployment, { spec: { ...spec, replicas: 0 }, status: { observedGeneration: 1 } });
+  cluster.add([deployment]);
+  expect(await cluster.run(2 * GRACE)).toEqual([]);
+  const record = { holder: "volume restore shop/db", command: "cctl go on", replicas: 1 };
+  deployment.metadata["annotations"] = { "corium/stopped": JSON.stringify(record) };
+  expect(await cluster.run(GRACE)).toEqual([
+    "workload shop/running: stopped for an unfinished change: volume restore shop/db",
+  ]);
+  expect(cluster.watcher.healthProblems()[0]?.fix).toContain("`cctl go on`");
+  Object.assign(deployment, { spec, status });
+  cluster.objects.push(pick(objects, "Pod"));
+  expect(await cluster.run(GRACE)).toEqual([]);
+});
+
 describe("the cause", () => {
   test.each([
     ["crash", "CrashLoopBackOff"],

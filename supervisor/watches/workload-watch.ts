@@ -7,6 +7,7 @@ import type { HealthProblem } from "../../api/checks/model.ts";
 import type { CheckCode } from "../../api/checks/table.ts";
 import type { Document } from "../../config/document.ts";
 import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
+import { STOP_ANNOTATION } from "../../k0s/applications/model.ts";
 import type { AddonReport } from "../../k0s/charts/report.ts";
 import { usesCni } from "../../k0s/pod-network.ts";
 import { createControlPlaneProbe } from "../../k0s/workload/control-plane.ts";
@@ -51,7 +52,12 @@ const CODES: Readonly<Record<WorkloadOrigin, CheckCode>> = {
   label: "labeled-workload-down",
 };
 
-function toReading({ workload: { name, kind, origin, message }, verdict, cause }: SurveyFinding): CheckReading {
+function toReading({ workload, verdict, cause, resumeCommand }: SurveyFinding): CheckReading {
+  const { name, kind, origin, message } = workload;
+  if (resumeCommand !== undefined) {
+    const fix = `unless the change is still running, continue it with \`${resumeCommand}\`; to give it up, remove the annotation ${STOP_ANNOTATION} and start the workload with kubectl`;
+    return { code: CODES[origin], subject: name, cause: message, fix, summary: `${name} is stopped` };
+  }
   const [namespace, object] = name.split("/");
   const target = `-n ${namespace} ${kind.toLowerCase()}/${object}`;
   const fix = message.endsWith("not found")

@@ -48,7 +48,8 @@ export const WORKLOAD_CHECK_KINDS = {
   },
   "workload-down": {
     ...WORKLOAD_DOWN,
-    meaning: "A workload of an add-on, of `manifests` or of `volumes` is missing or has too few pods ready.",
+    meaning:
+      "A workload of an add-on, of `manifests` or of `volumes` is missing, has too few pods ready, or is still stopped for a restore.",
     rank: "workload",
     apply: "declared",
   },
