@@ -118,7 +118,9 @@ async function checkUnused(host: Host, { name, path }: RestoreTarget, currentPat
   const pods = listMountingPods(table.value, currentPath).map((uid) => `the pod with UID ${uid}`);
   if (containers.length + pods.length === 0) return ok(undefined);
   return fail("in-use", `${name} is in use by ${[...new Set(containers.length > 0 ? containers : pods)].join(", ")}`, {
-    hint: "stop its pods, for example with `kubectl scale --replicas=0`, wait until they are gone, and try again",
+    hint: isNamedDirectory({ name, path })
+      ? "stop its pods, for example with `kubectl scale --replicas=0`, wait until they are gone, and try again"
+      : "run `cctl volume restore` with --stop-pods, which stops its pods and starts them afterwards",
   });
 }
 

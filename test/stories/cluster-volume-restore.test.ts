@@ -3,8 +3,10 @@ import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test
 import { HOSTNAME_LABEL } from "../../k0s/volumes/persistent-volumes.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
+import { openS3Bucket } from "../../lib/host/s3.ts";
 import { readVolumeRestoreRecord } from "../../state/volume-restore.ts";
 import { updateVolumeBackupRecord } from "../../supervisor/volume-backup/records.ts";
+import { VOLUME_RESTORE_UNIT, runVolumeRestoreJob } from "../../supervisor/volume-restore/operation.ts";
 import { k0sError } from "../support/fake-k0s.ts";
 import { buildPersistentVolume, buildPodWithClaim, serveVolumesApi } from "../support/fake-volumes-api.ts";
 import { generateBackupKeyPair } from "../support/sample-backup.ts";
@@ -118,4 +120,24 @@ test("the plan to remove a machine says which volumes have no copy, and which po
   expect(await plan()).toMatch(/shop\/db: unknown whether it has a copy[^]*every pod that uses claim shop\/db/);
   Object.assign(c1.services, { repositories: { openBucket: () => ({ list: async () => ok([]) }) } });
   expect(await plan()).toContain("shop/db: NO COPY from w1 was found at the backup destination");
+});
+
+test("a restore on a worker stops and starts the claim's pods through a controller", async () => {
+  const applications = site.serveApplications();
+  const [, w1] = [await boot("c1", 11), await boot("w1", 12)];
+  site.operator.put("secrets/s3", "the bucket's key");
+  site.write(["c1", "w1"], HEAD);
+  expect((await site.apply()).status).toBe(0);
+  applications.declare({ name: "shop", claims: { db: "w1" }, workloads: [{ name: "db", claims: ["db"] }] });
+  const repositories = { openBucket: openS3Bucket };
+  Object.assign(w1.services, { repositories });
+  const onStart = () => ok(void runVolumeRestoreJob({ ...w1.services, ...repositories }));
+  w1.machine.unitTable.set(VOLUME_RESTORE_UNIT, { ...activeFakeUnit, onStart });
+  w1.machine.put("/proc/self/mountinfo", "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n");
+  site.log.length = 0;
+  const restored = await site.cctl("volume restore w1 /var/lib/volumes/pvc-db_shop_db --empty --stop-pods --yes");
+  expect([restored.status, site.log], restored.all).toEqual([
+    0,
+    ["stop Deployment shop/db", "start Deployment shop/db"],
+  ]);
 });

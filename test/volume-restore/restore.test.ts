@@ -250,6 +250,12 @@ describe("a node in service", () => {
     expect(await expectCctl(node, RESTORE_CLAIM, 1)).toContain("in use by the pod with UID 1f3a");
     mount(DATABASE);
     expect(await expectCctl(node, `${RESTORE_CLAIM} --dry-run`, 1)).toContain("in use by the pod with UID 1f3a");
+    const json = { target: "shop/db", passwords: {}, ignoreMounts: true };
+    expect((await node.api().call("POST", "/v1/volume-restore?dryRun=true", { json })).status).toBe(200);
+    expect((await node.api().call("POST", "/v1/volume-restore", { json })).json).toMatchObject({
+      reason: "in-use",
+      error: expect.stringContaining("--stop-pods"),
+    });
     node.fake.put(`${BUNDLES_DIRECTORY}/a/config.json`, JSON.stringify({ mounts: [{ source: NAMED }] }));
     expect(await expectCctl(node, `volume restore n3 ${NAMED} --yes`, 1)).toContain("in use by container");
     await node.fake.files.remove("/proc/self/mountinfo");

@@ -1,15 +1,23 @@
 /** Implements `cctl volume snapshots` and `cctl volume restore`. */
 import { formatSnapshotId, formatVolumeRestoreItem } from "../../../api/messages/volume-restore.ts";
-import type { RepositoryPasswords, VolumeRestoreItem, VolumeSnapshot } from "../../../api/volume-restore.ts";
+import type {
+  RepositoryPasswords,
+  RestoreVolumeBody,
+  VolumeRestoreItem,
+  VolumeSnapshot,
+} from "../../../api/volume-restore.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
+import { shellQuote } from "../../../lib/core/shell-quote.ts";
 import { formatSize } from "../../../lib/core/size.ts";
 import type { CctlCommand, CctlContext } from "../../cli/context.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
+import { isUnknownBodyField } from "../../client/too-old.ts";
 import { followOperation } from "../../shell/follow.ts";
 import { printIfText } from "../../shell/print-response.ts";
 import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
+import { restoreStoppedVolume } from "../../actions/restore-stopped-volume.ts";
 import {
   type VolumeDataOptions,
   decryptPasswords,
@@ -20,6 +28,7 @@ import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
 import { formatPlanSection } from "../../output/plan-section.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
 import { runNodeChange, printOutcome } from "../../shell/change.ts";
+import { planPodStop, runWithStoppedPods } from "./stopped-pods.ts";
 
 export const volumeRestoreCommands: readonly CctlCommand[] = [
   {
@@ -41,6 +50,7 @@ export const volumeRestoreCommands: readonly CctlCommand[] = [
     flags: [
       { name: "snapshot", value: "ID", help: "Restore this snapshot of any claim (default: the claim's newest)" },
       { name: "empty", help: "Create a missing volume without data, so that its pods can start" },
+      { name: "stop-pods", help: "Stop the workloads that use the claim, and start them afterwards" },
       BACKUP_KEY_FLAG,
       { name: "dry-run", help: "Show which copy would be restored" },
     ],
@@ -108,25 +118,52 @@ async function restoreVolume(context: CctlContext, args: ParsedArguments): Promi
   if (snapshot !== undefined && flags.has("empty")) return fail("usage", "pass either --snapshot or --empty");
   if (snapshot !== undefined && !/^[0-9a-f]{4,64}$/.test(snapshot))
     return fail("usage", `--snapshot expects an ID from \`cctl volume snapshots\`, got ${JSON.stringify(snapshot)}`);
-  const body = { target: target.value, snapshot, empty: flags.has("empty") };
+  const stopsPods = flags.has("stop-pods");
+  const body = { target: target.value, snapshot, empty: flags.has("empty"), ...(stopsPods && { ignoreMounts: true }) };
   return runNodeChange(context, args, async (client) => {
     const planned = await sendWithPasswords(context, options.value, (passwords) =>
       client.post("/v1/volume-restore?dryRun=true", { ...body, passwords }),
     );
+    if (!planned.ok && isUnknownBodyField(planned.error, "ignoreMounts"))
+      return fail("too-old", `the release of ${client.name} does not support --stop-pods`, {
+        hint: "upgrade it with `cctl upgrade`, or stop the pods yourself and leave out the flag",
+      });
     if (!planned.ok) return planned;
     const [item] = planned.value.json.items;
     if (item === undefined) return fail("protocol", `${client.label} sent an empty plan`);
-    const lines = formatPlanSection("volume data", listVolumeRestoreLines(planned.value.json, client.name));
+    const formatCommand = (): string =>
+      formatRepeatCommand(client, target.value, item, flags.get(BACKUP_KEY_FLAG.name));
+    const stop = stopsPods ? await planPodStop(context, client, item.name, formatCommand()) : ok(undefined);
+    if (!stop.ok) return stop;
+    const workloads = stop.value?.workloads ?? [];
+    const lines = [
+      ...formatPlanSection("volume data", listVolumeRestoreLines(planned.value.json, client.name)),
+      ...formatPlanSection("stopped during the restore", workloads),
+    ];
+    const { passwords, json } = planned.value;
+    const output = stopsPods ? { data: { ...json, workloads } } : { response: planned.value };
+    const question = chooseQuestion(item, snapshot !== undefined);
     return ok({
       text: [`plan for ${client.label}`, ...lines, ""].join("\n"),
-      response: planned.value,
-      question: chooseQuestion(item, snapshot !== undefined),
+      ...output,
+      question: question ?? (workloads.length > 0 ? `Stop the pods of ${item.name} and restore the copy` : undefined),
       async execute() {
-        const restored = await restorePlannedVolume(context, client, options.value, item, planned.value.passwords);
-        return restored.ok ? ok({ text: "", response: planned.value }) : restored;
+        const restoreStopped = async (): Promise<Result<unknown, AppError>> =>
+          printIfRestored(context, item, await restoreStoppedVolume(context, client, { ...toBody(item), passwords }));
+        const restored = await (stop.value === undefined
+          ? restorePlannedVolume(context, client, options.value, item, passwords)
+          : runWithStoppedPods(context, stop.value, restoreStopped));
+        return restored.ok ? ok({ text: "", ...output }) : restored;
       },
     });
   });
+}
+
+/** Names the snapshot, because a newer copy may exist by the time the command is repeated. */
+function formatRepeatCommand(client: NodeClient, target: string, item: VolumeRestoreItem, key?: string): string {
+  const source = item.snapshot === undefined ? ["--empty"] : ["--snapshot", formatSnapshotId(item.snapshot)];
+  const words = [client.name, target, ...source, ...(key === undefined ? [] : ["--key", key]), "--stop-pods"];
+  return `cctl volume restore ${words.map(shellQuote).join(" ")}`;
 }
 
 function chooseQuestion({ name, action, snapshot }: VolumeRestoreItem, isNamed: boolean): string | undefined {
@@ -135,7 +172,23 @@ function chooseQuestion({ name, action, snapshot }: VolumeRestoreItem, isNamed: 
   return snapshot?.isFromFuture === true && !isNamed ? `Restore ${name} from a copy with a future date` : undefined;
 }
 
-/** Restores exactly what the operator has seen, even if a newer copy has been made since. */
+/** Asks for exactly what the operator has seen, even if a newer copy has been made since. */
+const toBody = ({ path, snapshot, action }: VolumeRestoreItem): Omit<RestoreVolumeBody, "passwords"> => ({
+  target: path,
+  snapshot: snapshot?.id,
+  overwrite: action === "overwrite",
+  empty: action === "empty",
+});
+
+function printIfRestored(
+  context: CctlContext,
+  item: VolumeRestoreItem,
+  restored: Result<unknown, AppError>,
+): Result<unknown, AppError> {
+  if (restored.ok) printIfText(context, `${escapeControlChars(formatVolumeRestoreItem(item))}\n`);
+  return restored;
+}
+
 export async function restorePlannedVolume(
   context: CctlContext,
   client: NodeClient,
@@ -143,15 +196,12 @@ export async function restorePlannedVolume(
   item: VolumeRestoreItem,
   known?: RepositoryPasswords,
 ): Promise<Result<unknown, AppError>> {
-  const { path, snapshot, action } = item;
-  const body = { target: path, snapshot: snapshot?.id, overwrite: action === "overwrite", empty: action === "empty" };
   const started = await sendWithPasswords(
     context,
     options,
-    (passwords) => client.post("/v1/volume-restore", { ...body, passwords }),
+    (passwords) => client.post("/v1/volume-restore", { ...toBody(item), passwords }),
     known,
   );
   const followed = started.ok ? await followOperation(context, client, started.value.json.operation ?? "") : started;
-  if (followed.ok) printIfText(context, `${escapeControlChars(formatVolumeRestoreItem(item))}\n`);
-  return followed;
+  return printIfRestored(context, item, followed);
 }
