@@ -55,7 +55,8 @@ async function restore(overrides: Responses = {}, flags = ["--yes"], options: Cc
         const request = `${method} ${path.replace(/\?follow.*/, "")}`;
         if (typeof body === "string") bodies.set(request, JSON.parse(body));
         if (onLine !== undefined || [STOP, RESTORE, START].includes(request)) log.push(`${machine?.name} ${request}`);
-        const queue = responses[`${machine?.name} ${request}`] ?? responses[request] ?? [{ ...machine }];
+        const queue: Responses[string] = responses[`${machine?.name} ${request}`] ??
+          responses[request] ?? [{ ...machine }];
         const response = (queue.length > 1 ? queue.shift() : queue[0]) ?? {};
         if (response === "unreachable") return fail("unreachable", "did not respond");
         onLine?.(JSON.stringify(response));
