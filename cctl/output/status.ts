@@ -131,13 +131,14 @@ export function buildStatusRows(
     add("handover", `${escapeControlChars(handover.reason)}: ${escapeControlChars(handover.message)}`);
     if (handover.warning !== undefined) add("", paint(escapeControlChars(handover.warning), "yellow"));
   }
-  for (const { name: addon, state, namespace, version, problem, note, waitingFor = [] } of node.addons ?? []) {
+  for (const { name: addon, state, namespace, version, problem, note, waitingFor = [], hookLog } of node.addons ?? []) {
     const what = [escapeControlChars(addon), escapeControlChars(version ?? "")].join(" ").trim();
     // The add-on's problem itself is shown among the health checks.
     const stateText =
       problem === undefined && state === "released" ? state : paint(escapeControlChars(state), "yellow");
     add("add-on", what, namespace === undefined ? undefined : `in ${escapeControlChars(namespace)}`, stateText);
     if (problem === undefined) for (const line of waitingFor.concat(note ?? [])) add("", escapeControlChars(line));
+    for (const line of hookLog ?? []) add("", `hook log: ${escapeControlChars(line)}`);
   }
   const { operation } = node;
   if (operation !== undefined) {

@@ -45,17 +45,29 @@ export interface ChartState {
   readonly chartName?: string;
   readonly resourceVersion?: string;
   readonly pause?: UpgradePause;
+  /**
+   * Why a provisional pause of these settings was last lifted: `released`, `interrupted`, or the time of the first
+   * failure that was not a hook's.
+   */
+  readonly lifted?: string;
 }
 
 /** Records why k0s may start no further upgrade. `updated` and `revision` are those of the status at that time. */
 export interface UpgradePause extends Pick<ChartState, "updated" | "revision"> {
   readonly cause: string;
-  /** The Helm revision of the attempt that was about to time out. */
+  /** The Helm revision of the attempt that was about to time out, or that has hooks. */
   readonly attempt?: string;
+  /** Set from the start of an attempt with hooks until the hook guard has checked how it ended. */
+  readonly isProvisional?: true;
+  /** Set if the hook guard has made the pause final, so that it stays even if the attempt was interrupted. */
+  readonly isChecked?: true;
+  /** The last lines that the failed hook printed, masked and escaped. */
+  readonly log?: readonly string[];
 }
 
 export const PAUSED_CHART_PREFIX = "/upgrade-paused-by-corium/";
 export const PAUSE_ANNOTATION = "corium/upgrade-paused";
+export const LIFTED_ANNOTATION = "corium/upgrade-pause-lifted";
 
 export interface HelmRelease {
   readonly name: string;
@@ -140,11 +152,15 @@ export const hashChartValues = (values: string): string => sha256Of(values.trim(
 function pauseOf(metadata: unknown): UpgradePause {
   const pause = parseJson(textAt(getValueAtPath(metadata, ["annotations"]), PAUSE_ANNOTATION));
   const revision = Number(getValueAtPath(pause, ["revision"]) ?? -1);
+  const log = getValueAtPath(pause, ["log"]);
   return {
     cause: textAt(pause, "cause"),
     updated: textAt(pause, "updated"),
     attempt: textAt(pause, "attempt"),
     revision,
+    ...(getValueAtPath(pause, ["isProvisional"]) === true && { isProvisional: true }),
+    ...(getValueAtPath(pause, ["isChecked"]) === true && { isChecked: true }),
+    ...(Array.isArray(log) && { log: log.map(String) }),
   };
 }
 
@@ -155,6 +171,7 @@ function chartState(item: Readonly<Record<string, unknown>>): ChartState {
   const [wanted, released, timeout] = [releaseAt(spec), releaseAt(status), textAt(spec, "timeout")];
   const leavingSinceMs = Date.parse(textAt(metadata, "deletionTimestamp"));
   const [chartName, resourceVersion] = [textAt(spec, "chartName"), textAt(metadata, "resourceVersion")];
+  const lifted = textAt(getValueAtPath(metadata, ["annotations"]), LIFTED_ANNOTATION);
   const triedHash = textAt(status, "valuesHash");
   const wantedHash = sha256Of(textAt(spec, "releaseName") + textAt(spec, "values"));
   return {
@@ -169,6 +186,7 @@ function chartState(item: Readonly<Record<string, unknown>>): ChartState {
     ...(chartName !== "" && { chartName: chartName.replace(PAUSED_CHART_PREFIX, "") }),
     ...(resourceVersion !== "" && { resourceVersion }),
     ...(chartName.startsWith(PAUSED_CHART_PREFIX) && { pause: pauseOf(metadata) }),
+    ...(lifted !== "" && { lifted }),
   };
 }
 

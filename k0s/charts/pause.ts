@@ -3,7 +3,8 @@
  *
  * A pause points the Chart at a path that does not exist, so later attempts fail before Helm touches the release. It
  * does not affect the attempt that is running. k0s starts the next attempt within milliseconds, so the pause is set
- * shortly before an attempt times out, and lifted if that attempt succeeds after all. See docs/adr/0409-add-ons.md.
+ * shortly before an attempt times out, and lifted if that attempt succeeds after all. An attempt with hooks is paused
+ * from its start (hook-guard.ts). See docs/adr/0409-add-ons.md.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -19,8 +20,8 @@ const LAST_APPLIED_ANNOTATION = "k0s.k0sproject.io/last-applied-configuration";
 /** How long before Helm's timeout an upgrade is paused. It is longer than the interval of every caller. */
 const LEAD_MS = 30_000;
 /** How long k0s may retry an upgrade that fails quickly, for example while a webhook starts. */
-const RETRY_GRACE_MS = 40_000;
-const MAX_ERROR_LENGTH = 500;
+export const RETRY_GRACE_MS = 40_000;
+export const MAX_ERROR_LENGTH = 500;
 /** Helm's errors after it has changed the release. Any other attempt is harmless to repeat. */
 const ROLLED_BACK = /has been rolled back due to atomic|while rolling back the release/;
 const TIMED_OUT = /deadline|timed out waiting/;
@@ -29,12 +30,16 @@ const TIMED_OUT = /deadline|timed out waiting/;
 type GuardResult = Promise<Result<boolean, AppError>>;
 
 /** The resource version makes the patch fail if the add-on has been corrected since its state was read. */
-async function writePause(host: Host, name: string, chart: ChartState, pause: UpgradePause | null): GuardResult {
-  const annotations = { [PAUSE_ANNOTATION]: pause && JSON.stringify(pause), [LAST_APPLIED_ANNOTATION]: null };
-  const patched = await patchChart(host, name, {
+export function buildPausePatch(chart: ChartState, pause: UpgradePause | null, more: object = {}): object {
+  const annotations = { ...more, [PAUSE_ANNOTATION]: pause && JSON.stringify(pause), [LAST_APPLIED_ANNOTATION]: null };
+  return {
     metadata: { resourceVersion: chart.resourceVersion, annotations },
     spec: { chartName: `${pause === null ? "" : PAUSED_CHART_PREFIX}${chart.chartName}` },
-  });
+  };
+}
+
+async function writePause(host: Host, name: string, chart: ChartState, pause: UpgradePause | null): GuardResult {
+  const patched = await patchChart(host, name, buildPausePatch(chart, pause));
   return patched.ok ? ok(true) : patched;
 }
 
@@ -54,7 +59,7 @@ async function pauseBeforeTimeout(host: Host, name: string, chart: ChartState, c
   const timeoutMs = helmTimeoutMs(chart.timeout);
   const isDue = host.clock.nowMs() - sinceMs >= Math.max(timeoutMs / 2, timeoutMs - LEAD_MS);
   if (!isDue || (pause !== undefined && pause.attempt !== attempt)) return ok(false);
-  return writePause(host, name, chart, { cause, updated, revision, attempt });
+  return writePause(host, name, chart, { ...pause, cause, updated, revision, attempt });
 }
 
 /** Creates a check that pauses or resumes a chart's upgrade on each poll. `cause` is what the release waits for. */
@@ -64,7 +69,7 @@ export function createUpgradeGuard(host: Host): (name: string, chart: ChartState
   const finished = new Map<string, string | undefined>();
 
   async function resumeIfInterrupted(name: string, chart: ChartState): GuardResult {
-    if (finished.get(name) === chart.pause?.updated) return ok(false);
+    if (chart.pause?.isChecked === true || finished.get(name) === chart.pause?.updated) return ok(false);
     const attempt = await findRunningAttempt(host, chart);
     if (!attempt.ok) return attempt;
     if (attempt.value !== undefined) return writePause(host, name, chart, null);
@@ -86,6 +91,8 @@ export function createUpgradeGuard(host: Host): (name: string, chart: ChartState
     const { pause, updated, revision, error, released, chartName, leavingSinceMs } = chart;
     const isRepeating = keepsRollingBack(name, chart);
     if (released === undefined || chartName === undefined || leavingSinceMs !== undefined) return ok(false);
+    // The hook guard ends a provisional pause.
+    if (pause?.isProvisional === true && pause.updated !== updated) return ok(false);
     if (hasPausedUpgradeFailed(chart)) return resumeIfInterrupted(name, chart);
     if (pause !== undefined && pause.updated !== updated) return writePause(host, name, chart, null);
     // k0s upgrades an add-on without an exact version at each start, which fails for as long as its nodes are down.

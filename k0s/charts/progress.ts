@@ -74,7 +74,11 @@ export const isErrorFromPause = ({ error }: ChartState): boolean => error.includ
 
 /** k0s records a new revision only for an upgrade that succeeds. */
 export const hasPausedUpgradeFailed = ({ pause, updated, revision, error }: ChartState): boolean =>
-  pause !== undefined && error !== "" && updated !== pause.updated && revision === pause.revision;
+  pause !== undefined &&
+  pause.isProvisional !== true &&
+  error !== "" &&
+  updated !== pause.updated &&
+  revision === pause.revision;
 
 /** Returns why the upgrade to the configured spec failed, if it is paused. Another timeout asks for a new attempt. */
 export function findPausedUpgradeCause(
@@ -88,11 +92,17 @@ export function findPausedUpgradeCause(
 
 /** Says how to go on after a failed upgrade. */
 export function formatFailedUpgradeHint({ released, pause }: ChartState): string {
-  const revert = `to go back, apply the add-on's previous settings (version ${released?.version})`;
-  return pause === undefined
-    ? `fix the add-on and apply again; ${revert}`
-    : `the upgrade is not retried; ${revert}; to try again, fix the cause and apply a change to the add-on, such as another timeout`;
+  return [
+    pause === undefined
+      ? "fix the add-on and apply again"
+      : "the upgrade is not retried; to try again, fix the cause and apply a change to the add-on, such as another timeout",
+    `to go back without the data, put the add-on's previous settings (version ${released?.version}) into the file and apply it, but a migration may already have changed the data`,
+    `to go back with the data, apply that file with \`cctl cluster apply -f FILE --rollback-data ${released?.name}\`, which restores the copies that backup.volumes.beforeChange made before the change`,
+    "without that field, restore a backup with `cctl volume restore NODE CLAIM --stop-pods`",
+  ].join("; ");
 }
+
+export const formatHookLog = (log: readonly string[] = []): readonly string[] => log.map((line) => `hook log: ${line}`);
 
 /**
  * Returns each chart's state from the last snapshot in which k0s did not have the requested configuration yet.
@@ -120,7 +130,7 @@ export function evaluateChartProgress(
   now: ChartState | undefined,
   configured?: ConfiguredChartSpec,
 ): ChartProgress {
-  if (now === undefined) return { is: "pending" };
+  if (now === undefined || now.pause?.isProvisional === true) return { is: "pending" };
   const cause = findPausedUpgradeCause(now, configured);
   if (cause !== undefined) return { is: "failing", error: cause };
   if (isErrorFromPause(now) || hasPausedUpgradeFailed(now)) return { is: "pending" };

@@ -16,6 +16,7 @@ import {
   evaluateChartProgress,
   findPausedUpgradeCause,
   formatFailedUpgradeHint,
+  formatHookLog,
 } from "./progress.ts";
 import { findChartRejection, type ChartRejection, formatChartRejection } from "./rejection.ts";
 import { createRepositoryErrorFilter } from "./deployed.ts";
@@ -138,7 +139,7 @@ function createChartChecker(
     shouldRepair: boolean,
   ): Promise<Result<string | undefined, AppError>> => {
     const progress = evaluateChartProgress(before.get(name), now, configured.get(name));
-    const isBlocked = now !== undefined && isBlockedByHelmOperation(now);
+    const isBlocked = now !== undefined && isBlockedByHelmOperation(now) && now.pause?.isProvisional !== true;
     if (progress.is !== "failing" || isBlocked) failingSince.delete(name);
     if (progress.is === "released") return ok(undefined);
     if (isBlocked) {
@@ -154,7 +155,7 @@ function createChartChecker(
       if (isPaused && changed.ok && changed.value) return ok(`${name} was interrupted and is being retried`);
     }
     // Until a paused attempt has ended, the release's objects may be those of its rollback.
-    const cause = (now?.pause?.updated === now?.updated ? now?.pause?.cause : undefined) ?? causes.get(name) ?? "";
+    const cause = (now?.pause?.updated === now?.updated ? now?.pause?.cause : undefined) || (causes.get(name) ?? "");
     if (cause !== "" && !(failingSince.has(name) && lastCauses.has(name))) lastCauses.set(name, cause);
     const nowMs = host.clock.monotonicMs();
     // The error of an earlier attempt stays in the status while the next one waits for its objects.
@@ -169,7 +170,8 @@ function createChartChecker(
     if (!isFinal) return ok(`${name} is failing (${progress.error})`);
     const reason = lastCauses.has(name) ? `${lastCauses.get(name)}; helm: ${progress.error}` : progress.error;
     const hint = now?.released === undefined ? CHART_FAILED_HINT : formatFailedUpgradeHint(now);
-    return fail("chart-failed", `chart ${name} failed: ${now?.pause?.cause ?? reason}`, { hint });
+    const log = now?.pause?.log && { details: formatHookLog(now.pause.log) };
+    return fail("chart-failed", `chart ${name} failed: ${now?.pause?.cause ?? reason}`, { ...log, hint });
   };
 }
 

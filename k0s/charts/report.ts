@@ -29,6 +29,8 @@ export interface AddonReport {
   readonly waitingFor?: readonly string[];
   /** Set if an upgrade has failed, and is not tried again until the add-on changes in the document. */
   readonly paused?: true;
+  /** The last lines that the hook printed whose failure paused the upgrade. Secrets are masked. */
+  readonly hookLog?: readonly string[];
   /** Set while a first installation is under way, or k0s may still be about to start it. */
   readonly installing?: true;
   /** Something that does not affect the installed release, such as a repository that is unreachable. */
@@ -62,7 +64,7 @@ function stateOf(
   chart: ChartState | undefined,
   configured: ConfiguredChartSpec | undefined,
   nowMs: number,
-): Pick<AddonReport, "state" | "problem" | "paused" | "installing" | "note"> {
+): Pick<AddonReport, "state" | "problem" | "paused" | "hookLog" | "installing" | "note"> {
   if (chart === undefined) return { state: "pending" };
   const { leavingSinceMs, error, released, wanted, repositoryError } = chart;
   if (leavingSinceMs !== undefined) {
@@ -76,8 +78,9 @@ function stateOf(
       state: "failing",
       paused: true,
       problem: `failed to upgrade: ${cause}; ${formatFailedUpgradeHint(chart)}`,
+      ...(chart.pause?.log && { hookLog: chart.pause.log }),
     };
-  if (isErrorFromPause(chart)) return { state: "pending" };
+  if (isErrorFromPause(chart) || chart.pause?.isProvisional === true) return { state: "pending" };
   if (isBlockedByHelmOperation(chart)) {
     const problem =
       "an earlier upgrade of this add-on has not finished; if it was interrupted, its helm record is cleared automatically";

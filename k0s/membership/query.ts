@@ -34,7 +34,10 @@ const POD_PAGE_BYTES = 16 * 1024 * 1024;
 const MAX_POD_PAGES = 150;
 
 type ApiResponse = Awaited<ReturnType<HttpClient>>;
-interface KubeconfigRequest extends Pick<HttpRequest, "timeoutMs" | "post" | "isPatch"> {
+interface KubeconfigRequest extends Pick<
+  HttpRequest,
+  "timeoutMs" | "post" | "isPatch" | "headers" | "take" | "signal"
+> {
   readonly maxBytes?: number;
   readonly serverHost?: string;
 }

@@ -245,6 +245,8 @@ export interface HttpRequest extends OutboundSettings {
   readonly post?: string;
   /** If set, `post` is a JSON merge patch (RFC 7386) and is sent with PATCH. */
   readonly isPatch?: true;
+  /** Ends a request early, such as a watch that would keep a stopping process alive. */
+  readonly signal?: AbortSignal;
   /**
    * If true, the certificate chain and URL scheme are not checked, because the caller verifies the content by hash or
    * does not trust it anyway.

@@ -28,7 +28,7 @@ export const realHttp: HttpClient = async (request) => {
   try {
     return await fetchFollowingRedirects(
       take === undefined ? request : { ...request, take: takeAndResetTimer },
-      timeout.signal,
+      request.signal === undefined ? timeout.signal : AbortSignal.any([timeout.signal, request.signal]),
     );
   } finally {
     clearTimeout(timer);

@@ -61,7 +61,7 @@ async function addCauses(host: Host, report: AddonReport, spec: ConfiguredChartS
 }
 
 function withoutProblem(report: AddonReport): AddonReport {
-  const { problem: _, paused: _paused, ...known } = report;
+  const { problem: _, paused: _paused, hookLog: _log, ...known } = report;
   return known;
 }
 
@@ -155,7 +155,7 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
           `unblocked the removal of add-on ${name}, which was stuck in k0s because the add-on was never installed`,
         );
       else emit(gone.error.message);
-    } else if (isBlockedByHelmOperation(chart)) {
+    } else if (isBlockedByHelmOperation(chart) && chart.pause?.isProvisional !== true) {
       const freed = await clearAbandonedHelmOperation(host, name, chart);
       if (!freed.ok) emit(freed.error.message);
       else if (freed.value) emitEvent("info", `the upgrade of add-on ${name} was interrupted and is being retried`);

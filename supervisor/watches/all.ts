@@ -10,6 +10,7 @@ import type { GrpcClient } from "../../lib/core/ports.ts";
 import { layerRecordPath } from "../../provision/images/damaged-layers.ts";
 import { type UnlockRecordWatchDependencies, createUnlockRecordWatcher } from "../encryption/record-watch.ts";
 import { readRehearsalRecord } from "../../state/restored.ts";
+import { createNodeSecretMasker } from "../logs/node-secrets.ts";
 import { createDnsWatcher } from "../network/dns-watch.ts";
 import { createCachedNetworkReader } from "../network/cached-network.ts";
 import { createAddressConflictWatcher } from "../network/conflict-watch.ts";
@@ -37,6 +38,7 @@ import { createEtcdWatcher } from "./etcd-watch.ts";
 import { createClusterSplitWatcher } from "./split-watch.ts";
 import { createStaleControllerWatcher } from "./stale-controller-watch.ts";
 import { createUnfinishedJoinWatcher } from "./unfinished-join-watch.ts";
+import { createHookWatcher } from "./hook-watch.ts";
 import { createImageBundleOrderReconciler } from "./image-order-watch.ts";
 import { createKubeconfigWatcher } from "./kubeconfig-watch.ts";
 import { createLabelsWatcher } from "./labels-watch.ts";
@@ -224,6 +226,12 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     labels: createLabelsWatcher({ host, state, emit, document: inServiceDocument }),
     kubeconfigs: createKubeconfigWatcher({ host, state, emit, store: createGrantStore(host), isController }),
     addons,
+    hooks: createHookWatcher({
+      ...ports("hooks.json"),
+      isController,
+      readMask: createNodeSecretMasker({ host, paths, state }),
+      onSettled: addons.wake,
+    }),
     workloads,
     services: createServiceWatcher({
       ...ports("services.json"),
@@ -267,6 +275,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       [
         config,
         addons,
+        ownMachineWatches.hooks,
         workloads,
         ownMachineWatches.dns,
         ...Object.values(network),
