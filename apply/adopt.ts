@@ -20,6 +20,8 @@ import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import type { AppliedConfigBaseline } from "../state/model.ts";
 import type { Requester } from "../api/records.ts";
+import { isSecretContentField } from "../config/secret-content.ts";
+import { withStoredSecretContent } from "./secret-content.ts";
 import { beginOperation } from "../state/runner.ts";
 import { findHandEdits, backUpHandEditedFiles } from "./keep-hand-edits.ts";
 import { writeConfigFile } from "./config-file.ts";
@@ -123,7 +125,8 @@ async function compareNodeWithDocument(
   if (!machineId.ok) return machineId;
   const stored = await withStoredVrrpPassword(host, collectInlineSecrets(document));
   if (!stored.ok) return stored;
-  const secrets = await loadStoredOutboundPasswords(host, document, stored.value);
+  const passwords = await loadStoredOutboundPasswords(host, document, stored.value);
+  const secrets = await withStoredSecretContent(host, document, passwords);
   let best: NodeComparison | undefined;
   const { candidates, second, vrrpInterface } = await readAddressCandidates(host, document);
   for (const own of candidates) {
@@ -211,6 +214,7 @@ async function compareRenderedFiles(
     }
     rendered[path] = sha256Of(found.value);
     const field = findSecretPlaceholderField(file);
+    if (field !== undefined && isSecretContentField(field)) continue;
     // The whole file is a secret that may be known only to its source. It is compared only if the document holds the
     // secret's value.
     const known = field === undefined ? undefined : stored.get(field)?.reveal().trim();

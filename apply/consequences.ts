@@ -11,6 +11,7 @@ import { isSameJson } from "../lib/core/canonical-json.ts";
 import { isSameFieldValue } from "../diff/fields.ts";
 import { stackNameOfPath } from "../diff/objects.ts";
 import { listImageBundlesToImport, isSameImageBundle } from "../lib/images/bundle.ts";
+import { valuesFromField } from "../config/secret-content.ts";
 import { listConfigPartsForFiles, type NodeConfigPart } from "../render/parts.ts";
 import { findPeerByKey } from "../wireguard/peer-changes.ts";
 import { isSameChart } from "../config/chart-reference.ts";
@@ -23,7 +24,7 @@ import { describeVolumeBackups } from "./volume-backup-consequences.ts";
 const findByName = <T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined =>
   list.find((one) => one.name === name);
 
-function describeAddon(addon: Addon, before: Addon | undefined): readonly string[] {
+function describeAddon(addon: Addon, before: Addon | undefined, hasNewSecrets: boolean): readonly string[] {
   const { name, chart, namespace } = addon;
   if (before === undefined) {
     const version = addon.version === undefined ? "" : ` ${addon.version}`;
@@ -31,7 +32,7 @@ function describeAddon(addon: Addon, before: Addon | undefined): readonly string
   }
   if (namespace !== before.namespace || !isSameChart(before.chart, chart))
     return [`helm reinstalls ${name} (${chart}) in namespace ${namespace}; the old release is already uninstalled`];
-  const upgrade = describeAddonUpgrade(addon, before);
+  const upgrade = describeAddonUpgrade(addon, before, hasNewSecrets);
   const hasNewUrl = addon.repository?.url !== before.repository?.url;
   const hasNewAddress = addon.sha256 === undefined && chart !== before.chart;
   if (!hasNewUrl && !hasNewAddress) return upgrade === undefined ? [] : [upgrade];
@@ -43,11 +44,17 @@ function describeAddon(addon: Addon, before: Addon | undefined): readonly string
   return [...(hasNewAddress ? [caution] : []), upgrade ?? effect];
 }
 
-function describeAddonUpgrade({ name, chart, version, sha256, values }: Addon, before: Addon): string | undefined {
+function describeAddonUpgrade(
+  { name, chart, version, sha256, values }: Addon,
+  before: Addon,
+  hasNewSecrets: boolean,
+): string | undefined {
   if (version !== before.version)
     return `helm changes ${name} from ${before.version ?? "the newest version"} to ${version ?? "the newest version"}`;
   if (sha256 !== before.sha256) return `helm upgrades ${name} from ${chart}`;
-  return isSameJson(values, before.values) ? undefined : `helm upgrades ${name} with its changed settings`;
+  return isSameJson(values, before.values) && !hasNewSecrets
+    ? undefined
+    : `helm upgrades ${name} with its changed settings`;
 }
 
 const describeStartupTaints = (running: Document, { node }: Document): readonly string[] =>
@@ -198,7 +205,9 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
       "the worker profile takes effect at the next k0s restart of each node that runs pods; `cctl cluster apply` restarts them, `cctl apply` does not",
     );
   }
-  for (const addon of proposal.addons) lines.push(...describeAddon(addon, findByName(running.addons, addon.name)));
+  const changes = (prefix: string): boolean => diff.fields.some(({ path }) => path.startsWith(prefix));
+  for (const addon of proposal.addons)
+    lines.push(...describeAddon(addon, findByName(running.addons, addon.name), changes(valuesFromField(addon.name))));
   for (const { name } of running.addons) {
     if (findByName(proposal.addons, name) === undefined) {
       lines.push(
@@ -207,7 +216,7 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
     }
   }
   for (const stack of proposal.manifests) {
-    if (!isSameJson(stack, findByName(running.manifests, stack.name)))
+    if (!isSameJson(stack, findByName(running.manifests, stack.name)) || changes(`manifests[${stack.name}].`))
       lines.push(`k0s applies the manifests of ${stack.name}`);
   }
   lines.push(...describePeers(running, proposal), ...describeUpgrades(running, proposal));

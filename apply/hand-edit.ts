@@ -6,6 +6,7 @@ import { parse, parseAllDocuments } from "yaml";
 import { K0S_CONFIG_PATH, K0S_MANIFESTS_DIR } from "../k0s/paths.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { fingerprintSecret } from "../diff/fingerprint.ts";
+import { hasSecretContent } from "../k0s/secret-content.ts";
 import { formatMaskedDiff } from "../diff/files.ts";
 import { unfillRepositoryPasswords } from "../k0s/repository-passwords.ts";
 
@@ -41,7 +42,7 @@ export function formatHandEditDiff({
   // Show no diff if the expected content has a `<secret:…>` placeholder, because the file on disk probably has a real
   // secret at that position. This also applies to a user's manifest in which that text was written literally.
   if (path !== K0S_CONFIG_PATH && SECRET_PLACEHOLDER.test(content)) return undefined;
-  if (isInvalidManifest(path, found)) return undefined;
+  if (hasSecretContent(content) || hasSecretContent(found) || isInvalidManifest(path, found)) return undefined;
   const fieldByFingerprint = new Map(Object.entries(secretFingerprints).map(([field, digest]) => [digest, field]));
   const masked = (text: string): string =>
     text.replace(SECRET_LINE, (_line, head: string, value: string) => {

@@ -7,6 +7,8 @@ import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { canonicalJson } from "../lib/core/canonical-json.ts";
 import { diffFields, normalizeFieldValue } from "../diff/fields.ts";
+import { normalizeSecretContent } from "../k0s/secret-content.ts";
+import { isSecretContentField } from "../config/secret-content.ts";
 import { fingerprintSecret, maskSecretsForHashing } from "../diff/fingerprint.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
@@ -59,6 +61,10 @@ export function withSortedStackFiles(stack: unknown): unknown {
   return { ...rest, files: files.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
 }
 
+/** Returns the fingerprint that the baseline records for a field's secret. */
+export const fingerprintResolvedSecret = (key: string, field: string, text: string): string =>
+  fingerprintSecret(key, isSecretContentField(field) ? normalizeSecretContent(field, text) : text.trim());
+
 /** Returns the fingerprints of resolved secrets by field path, leaving out first-boot and backup secrets. */
 export function computeSecretFingerprints(
   secrets: ReadonlyMap<string, Secret>,
@@ -67,7 +73,7 @@ export function computeSecretFingerprints(
   return Object.fromEntries(
     [...secrets]
       .filter(([field]) => isTrackedSecretField(field))
-      .map(([field, secret]) => [field, fingerprintSecret(key, secret.reveal().trim())] as const),
+      .map(([field, secret]) => [field, fingerprintResolvedSecret(key, field, secret.reveal())] as const),
   );
 }
 

@@ -26,6 +26,7 @@ import {
 import { ensureFingerprintKey } from "./fingerprint-key.ts";
 import { GROWTH_TIMEOUT_MS, waitForNewEndpoint, withWorkerTimeoutHint } from "./grow/complete.ts";
 import { type ApplyDecisionGate, CANCELLED_BY_OPERATOR_CODE, type ConfirmationWaitOptions } from "./hold.ts";
+import { toSecrets } from "./secret-content.ts";
 import { hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
 import {
   prepareEtcdPeerRollback,
@@ -121,7 +122,7 @@ async function recoverAndApply(
     {
       ...planned,
       operation: run.id,
-      secrets: collectInlineSecrets(proposal),
+      secrets: new Map([...collectInlineSecrets(proposal), ...toSecrets(planned.contents.proposal)]),
       rendered: baseline.rendered,
       sourceSha256: baseline.document.sha256,
       baselineId: baseline.document.id,

@@ -7,6 +7,7 @@ import { type Finding, formatFinding } from "../lib/core/finding.ts";
 import type { SecretField } from "../config/secrets.ts";
 import { MOVE_NODE_HINT } from "../k0s/address-wait.ts";
 import type { DocumentDiff } from "../diff/classify.ts";
+import { isSecretContentField, isValuesFromField } from "../config/secret-content.ts";
 import { isTrackedSecretField } from "./input-hash.ts";
 import { findConfigPartForPath } from "../render/parts.ts";
 import { passwordFileForField, isOutboundPasswordField } from "../render/outbound/passwords.ts";
@@ -97,6 +98,15 @@ export const listFileBackedSecrets = (
  * hint names the command that updates all controllers.
  */
 export function secretChangedReason(field: string, file: string): ConfigReason {
+  if (isSecretContentField(field)) {
+    const message = `${field}: ${file} differs from the content in use; apply it with \`cctl cluster apply\` or \`cctl apply\``;
+    return {
+      code: "secret-changed",
+      message,
+      path: file,
+      class: isValuesFromField(field) ? "restarts-k0s" : "reboot-free",
+    };
+  }
   if (isOutboundPasswordField(field)) {
     const message = `${field}: the password in ${file} differs from the one in use; apply the document again with \`cctl apply\``;
     return { code: "secret-changed", message, path: file, class: effectOfFile(passwordFileForField(field)) };

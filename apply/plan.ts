@@ -16,7 +16,8 @@ import { KUBELET_DROP_IN_NAME, kubeletArgs } from "../k0s/kubelet.ts";
 import { K0S_CONFIG_PATH, type K0sUnitName } from "../k0s/paths.ts";
 import { renderNodeConfig, type RenderedNodeConfig } from "../render/node-config.ts";
 import type { OverwrittenHandEdit } from "./keep-hand-edits.ts";
-import { diffDocuments, type DocumentDiff } from "../diff/classify.ts";
+import { isSecretContentField } from "../config/secret-content.ts";
+import { diffDocuments, type DiffOptions, type DocumentDiff } from "../diff/classify.ts";
 import { describeApplyEffects, describeLockoutRisks, describeApplyRollback, listLockoutParts } from "./consequences.ts";
 import type { FileEdit } from "./file-edit.ts";
 import { PLAIN_MODE, type PreparedMode } from "./mode.ts";
@@ -59,18 +60,19 @@ export interface ApplyPlanInput {
   readonly handedOver?: string;
   readonly prune?: readonly string[] | undefined;
   readonly newSecrets?: readonly SecretUpdate[];
+  readonly stacks?: DiffOptions["stacks"];
   readonly mode?: PreparedMode;
   readonly caller?: CallerConnection | undefined;
   /** The edit for new labels or taints. It includes, and so replaces, the mode's edit of the k0s unit. */
   readonly unit?: FileEdit | undefined;
 }
 
-/** A password or WireGuard key that the apply replaces with a new value. */
+/** A password, WireGuard key or secret content that the apply replaces with a new value. */
 export interface SecretUpdate {
   readonly field: string;
   /** The file from which k0s, containerd or networkd reads the secret. */
   readonly usedIn: string;
-  /** The value for the field's placeholder. Absent if the node generated the secret itself. */
+  /** The value for the field's placeholder. Absent for secret content, and if the node generated the secret itself. */
   readonly secret?: Secret;
   /** The change as the plan shows it. Absent if the document diff already shows it. */
   readonly change?: Pick<FieldChange, "old" | "new">;
@@ -135,13 +137,17 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
     acknowledgesPatch: input.acknowledgesPatch === true,
     replaced: input.replaced ?? [],
     prune: input.prune,
+    stacks: input.stacks,
     secretChanges: newSecrets.flatMap(({ field, usedIn, change }) =>
       change === undefined
         ? []
         : [
             {
               path: field,
-              class: usedIn === K0S_CONFIG_PATH || isOutboundPasswordField(field) ? "safe" : "guarded",
+              class:
+                usedIn === K0S_CONFIG_PATH || isOutboundPasswordField(field) || isSecretContentField(field)
+                  ? "safe"
+                  : "guarded",
               ...change,
             },
           ],
@@ -247,7 +253,7 @@ function changedCharts(diff: DocumentDiff): readonly string[] {
   const changed = new Set(
     diff.fields.flatMap(
       ({ path }) =>
-        /^addons\[([^\]]+)\](?:\.(?:version|values|namespace|chart|sha256|timeout|repository\.(?:user|password.*)))?$/.exec(
+        /^addons\[([^\]]+)\](?:\.(?:version|values|valuesFrom(?:\.file)?|namespace|chart|sha256|timeout|repository\.(?:user|password.*)))?$/.exec(
           path,
         )?.[1] ?? [],
     ),

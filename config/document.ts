@@ -31,7 +31,11 @@ export type Role = NonNullable<Document["role"]>;
 export type Taint = Document["node"]["taints"][number];
 export type RegistrySpec = NonNullable<Document["registries"]>[number];
 export type Addon = Document["addons"][number];
-export type ManifestStack = Document["manifests"][number];
+/** A stack with the content of each file, from `resolveManifestStacks`. */
+export interface ManifestStack {
+  readonly name: string;
+  readonly files: readonly { readonly name: string; readonly content: string }[];
+}
 export type DiskSpec = Document["disks"][number];
 export type RaidSpec = Document["raid"][number];
 export type LuksSpec = Document["luks"][number];

@@ -1,7 +1,7 @@
 /**
  * Parses a file of Kubernetes manifests, both for `corium validate` and for the comparison when a change is applied.
  */
-import { type Document as YamlDocument, LineCounter, visit } from "yaml";
+import { type Document as YamlDocument, isScalar, LineCounter, visit } from "yaml";
 import { toJS } from "yaml/util";
 import {
   parseYamlStream,
@@ -11,9 +11,11 @@ import {
   resolveAliases,
 } from "./compose.ts";
 import { isMergeKey } from "./merge-keys.ts";
+import { parseYaml11Scalar } from "./yaml11.ts";
+import { addonValidationMessages } from "./messages/addons.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
-import { describeYamlError, type LocatedYamlProblem } from "./yaml-error.ts";
+import { describeUnknownTag, describeYamlError, type LocatedYamlProblem } from "./yaml-error.ts";
 
 const MAX_ALIAS_COUNT = 1000;
 /** A document can hold many manifests, so each one's limit also depends on its own size. */
@@ -32,10 +34,38 @@ export type ParsedManifest =
   | ({ readonly kind: "broken"; readonly cause: ValidationProblem } & ManifestPosition)
   | { readonly kind: "too-deep" };
 
-export function parseKubernetesManifest(content: string): ParsedManifest {
+export const parseKubernetesManifest = (content: string): ParsedManifest => parseDocuments(content);
+
+/** Parses a file of chart values, whose unquoted scalars Helm reads as YAML 1.1. */
+export const parseHelmValues = (content: string): ParsedManifest => parseDocuments(content, rereadAsYaml11);
+
+/** Changes a document before it is converted, and returns the first problem in it. */
+type Reinterpretation = (document: YamlDocument.Parsed) => LocatedYamlProblem | undefined;
+
+const rereadAsYaml11: Reinterpretation = (document) => {
+  let found: LocatedYamlProblem | undefined;
+  visit(document, {
+    Node: (role, node) => {
+      const offset = node.range?.[0] ?? 0;
+      // An unquoted password that starts with ! would silently become an empty string.
+      if (node.tag !== undefined && node.tag !== "tag:yaml.org,2002:str")
+        found ??= { problem: describeUnknownTag(node.tag), offset };
+      if (!isScalar(node) || node.type !== "PLAIN" || node.tag !== undefined) return;
+      const value = role === "key" ? node.source : parseYaml11Scalar(node.source ?? "");
+      const isExact = typeof value !== "number" || Math.abs(value) <= Number.MAX_SAFE_INTEGER;
+      if (!isExact) found ??= { problem: addonValidationMessages.inexactNumber(), offset };
+      node.value = value;
+    },
+  });
+  return found;
+};
+
+function parseDocuments(content: string, reinterpret?: Reinterpretation): ParsedManifest {
   const lines = new LineCounter();
   const aliasBudget = { chars: Math.min(MAX_ALIASED_CHARS, MAX_ALIAS_GROWTH * content.length) };
-  const composed = parseYamlStream(content, lines, (document) => readObject(document, content, lines, aliasBudget));
+  const composed = parseYamlStream(content, lines, (document) =>
+    readObject(document, content, lines, aliasBudget, reinterpret),
+  );
   if (composed.kind !== "composed") {
     const problem = yamlErrorMessages.syntax("OPEN_BRACKET");
     return composed.kind === "too-deep" ? { kind: "too-deep" } : broken(lines, { problem, offset: composed.offset });
@@ -55,6 +85,7 @@ function readObject(
   content: string,
   lines: LineCounter,
   aliasBudget: { chars: number },
+  reinterpret: Reinterpretation | undefined,
 ): ParsedManifest {
   const [error] = document.errors;
   if (error !== undefined) {
@@ -76,6 +107,8 @@ function readObject(
     if (aliasBudget.chars < 0) return broken(lines, { problem: yamlErrorMessages.manifestAliasesTooLarge(), offset });
   }
   const start = document.contents?.range?.[0] ?? document.range[0];
+  const unreadable = reinterpret?.(document);
+  if (unreadable !== undefined) return broken(lines, unreadable);
   enableMergeKeys(document);
   try {
     const object = (document.toJS({ maxAliasCount: MAX_ALIAS_COUNT }) as unknown) ?? null;

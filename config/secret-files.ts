@@ -5,6 +5,7 @@
 import { type AppError, appError } from "../lib/core/app-error.ts";
 import { formatTooLarge } from "../lib/core/size.ts";
 import type { Document, SecretSource } from "./document.ts";
+import { isSecretContentField } from "./secret-content.ts";
 import { listSecretFields } from "./secrets.ts";
 import { MAX_CHART_FILES_BYTES, encodeChartFile, isChartFileName } from "./chart-files.ts";
 
@@ -87,6 +88,10 @@ export function listReferencedSecretFiles(
   );
   return files.filter(({ name }, at) => files.findIndex((other) => other.name === name) === at);
 }
+
+/** Returns the files that hold the document's secret manifests and values. */
+export const listSecretContentFiles = (document: Document): readonly SecretFileRef[] =>
+  listReferencedSecretFiles(document, isSecretContentField);
 
 /** Returns the secret's name for a path in the secrets directory, or undefined for any other path. */
 export function secretNameFromPath(path: string): string | undefined {

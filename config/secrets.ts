@@ -6,6 +6,7 @@ import { Secret } from "../lib/core/secret.ts";
 import { parsePemCertificates } from "./certificate.ts";
 import type { Document, Role, SecretSource } from "./document.ts";
 import { NUT_WORD_RULE, isNutWord } from "./schema/ups.ts";
+import { checkSecretContent, isSecretContentField, listSecretContentFields } from "./secret-content.ts";
 import { isWireguardKey } from "./schema/wireguard.ts";
 import { decodeJoinToken, TOKEN_WITHOUT_CA_REASON, checkTokenServerMatchesEndpoint } from "./token.ts";
 import { getValueAtPath } from "./path.ts";
@@ -25,12 +26,14 @@ export interface SecretField {
 }
 
 /**
- * Lists every secret in the document, in schema order. In generated files, `<secret:PATH>` stands for the secret with
+ * Lists every secret in the document, in schema order, and then its secret content. In generated files, `<secret:PATH>` stands for the secret with
  * that path. Keys that the node generates (`generateKey`) are not included, and neither is the operator CA, which is
  * public.
  */
-export const listSecretFields = (document: Document): readonly SecretField[] =>
-  collectSecretFields(document, SECRET_KEYS, "");
+export const listSecretFields = (document: Document): readonly SecretField[] => [
+  ...collectSecretFields(document, SECRET_KEYS, ""),
+  ...listSecretContentFields(document).map(({ path, source }) => ({ path, source })),
+];
 
 /**
  * The paths of the schema's `hidden: "always"` fields, split into keys. Each has a sibling field `KEYFrom` for its
@@ -79,6 +82,10 @@ export function checkResolvedSecret(
   secret: Secret,
   context: SecretContext,
 ): Result<string | undefined, AppError> {
+  if (isSecretContentField(path)) {
+    const content = checkSecretContent(path, `the file of ${path}`, secret.reveal());
+    return content.ok ? ok(undefined) : content;
+  }
   const text = secret.reveal().trim();
   const checked = checkSecretForm(path, text, context);
   const unfilled = findUnfilledSecret(text);

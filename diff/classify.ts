@@ -4,7 +4,7 @@
  */
 import type { TunnelChange } from "../api/config.ts";
 import type { FieldChange, FieldClass, Removal } from "../api/wire.ts";
-import type { Document } from "../config/document.ts";
+import type { Document, ManifestStack } from "../config/document.ts";
 import { normalizeReplacedDiskRefs } from "../config/replaced-disks.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { ReplacedDisk } from "../lib/core/disk.ts";
@@ -13,6 +13,7 @@ import { k0sUnitNameOf } from "../k0s/argv.ts";
 import { kubeletArgs } from "../k0s/kubelet.ts";
 import { isSameJson } from "../lib/core/canonical-json.ts";
 import { buildClusterConfig } from "../k0s/cluster-config.ts";
+import { isValuesFromField, resolveManifestStacks } from "../config/secret-content.ts";
 import { type RawFieldChange, diffFields, type DocumentFieldChanges, type RemovedListEntry } from "./fields.ts";
 import { maskSecretsForDisplay } from "./fingerprint.ts";
 import { isEndpointField } from "./growth.ts";
@@ -77,6 +78,8 @@ export interface DiffOptions {
   readonly prune?: readonly string[] | undefined;
   /** The secrets whose values have changed although both documents name the same source. */
   readonly secretChanges?: readonly FieldChange[];
+  /** The stacks of both documents with their secret content. Unknown in an offline diff. */
+  readonly stacks?: Readonly<Record<"running" | "proposal", readonly ManifestStack[]>> | undefined;
   /** Set when the node moves to another IP address. */
   readonly addressChange?: FieldChange;
   /** Set when the cluster grows, which may change `cluster.endpoint` and `ha`. It lists changes outside the document. */
@@ -210,7 +213,11 @@ function findRemoved(
   options: DiffOptions,
 ): Removal[] {
   const removed = gone.map((entry) => describeRemoval(entry, options));
-  for (const { stack, file, object } of findRemovedManifestObjects(running.manifests, proposal.manifests)) {
+  const stacks = options.stacks ?? {
+    running: resolveManifestStacks(running),
+    proposal: resolveManifestStacks(proposal),
+  };
+  for (const { stack, file, object } of findRemovedManifestObjects(stacks.running, stacks.proposal)) {
     removed.push({
       path: `manifests[${stack}].files[${file}].content`,
       name: `${stack}/${file}/${object}`,
@@ -265,7 +272,8 @@ const isPassword = ({ path }: FieldChange): boolean =>
   path === "ha.authPass" ||
   path === "ha.authPassFrom" ||
   path.startsWith("proxy.password") ||
-  isRepositoryPasswordField(path);
+  isRepositoryPasswordField(path) ||
+  isValuesFromField(path);
 
 export function diffDocuments(running: Document, proposal: Document, options: DiffOptions): DocumentDiff {
   const replaced = options.replaced ?? [];

@@ -1,5 +1,6 @@
 /** Identifies the Kubernetes objects in manifest files the way k0s's manifest deployer does when it prunes. */
 import type { ManifestStack } from "../config/document.ts";
+import { hasUnknownContent } from "../config/secret-content.ts";
 import { type ManifestObject, parseManifestObjects, formatObjectName } from "../k0s/objects/batch.ts";
 
 /** Identifies a Kubernetes object as `KIND/[NAMESPACE/]NAME`. */
@@ -32,7 +33,8 @@ export function findRemovedManifestObjects(
 ): readonly RemovedManifestObject[] {
   return running.flatMap((stack) => {
     const next = proposal.find((one) => one.name === stack.name);
-    if (next === undefined) return [];
+    // An apply never lacks secret content. A dry run or an offline diff may, and then cannot tell.
+    if (next === undefined || hasUnknownContent(next)) return [];
     const lost = stack.files.flatMap((file) =>
       objectsRemovedFromFile(file, next).map((object) => ({ file: file.name, object })),
     );

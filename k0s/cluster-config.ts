@@ -3,6 +3,8 @@ import { getValueAtPath } from "../config/path.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { isDualStack, overlayNodeAddress } from "./addresses.ts";
 import { deepMergeK0sConfig, type PlainMap } from "./merge.ts";
+import { valuesFromField } from "../config/secret-content.ts";
+import { renderValuesPlaceholder } from "./secret-content.ts";
 import { computeKubeRouterPodMtu, findNodeOverlayMtu } from "./pod-network.ts";
 import { quoteYamlString, formatPortableYaml } from "./yaml.ts";
 import { chartFileName } from "../config/chart-files.ts";
@@ -108,9 +110,11 @@ const chart = (addon: Addon): PlainMap =>
   });
 
 /** k0s upgrades a release only for a new version or a new text of its values, so the text names the chart file. */
-function chartValues({ values = {}, sha256 }: Addon): string | undefined {
-  if (sha256 !== undefined) return `# chart file ${sha256}\n${formatPortableYaml(values)}`;
-  return Object.keys(values).length === 0 ? undefined : formatPortableYaml(values);
+function chartValues({ name, values = {}, valuesFrom, sha256 }: Addon): string | undefined {
+  const comments =
+    (sha256 === undefined ? "" : `# chart file ${sha256}\n`) +
+    (valuesFrom === undefined ? "" : renderValuesPlaceholder(valuesFromField(name)));
+  return comments === "" && Object.keys(values).length === 0 ? undefined : comments + formatPortableYaml(values);
 }
 
 /** k0s pastes the user name verbatim too. */

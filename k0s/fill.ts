@@ -1,7 +1,7 @@
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { ok, type Result } from "../lib/core/result.ts";
-import type { Secret } from "../lib/core/secret.ts";
+import { Secret } from "../lib/core/secret.ts";
 import { K0S_CONFIG_PATH, K0S_JOIN_TOKEN_PATH } from "./paths.ts";
 import { quoteYamlString } from "./yaml.ts";
 
@@ -45,6 +45,16 @@ export function fillK0sSecrets(
 }
 
 const escapeRegExp = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, "\\$&");
+
+/** Removes the strings of secret content from a tool's output, also in base64, as a chart puts them into a Secret. */
+export function redactSecretStrings(text: string, strings: readonly string[]): string {
+  const forms = strings.flatMap((each) => [each, Buffer.from(each).toString("base64"), ...listLongLines(each)]);
+  // A string that is part of a longer one must not break that one up.
+  const longestFirst = [...new Set(forms)].toSorted((a, b) => b.length - a.length);
+  return redactKnownSecrets(text, new Map(longestFirst.map((form) => [form, new Secret("file", form)])));
+}
+
+const listLongLines = (text: string): readonly string[] => text.split(/\s*\n\s*/).filter(({ length }) => length >= 8);
 
 /** Removes the given secrets from a tool's output, both in plain form and as escaped in YAML. */
 export function redactKnownSecrets(text: string, secrets: ReadonlyMap<string, Secret>): string {

@@ -6,6 +6,7 @@ import type { Document } from "../config/document.ts";
 import { addonValidationMessages } from "../config/messages/addons.ts";
 import { DOCUMENT_FINDING_CODES, problem, type ValidationProblem } from "../config/messages/codes.ts";
 import { documentSchema } from "../config/schema/root.ts";
+import { checkSecretContent, isSecretContentField } from "../config/secret-content.ts";
 import {
   listReferencedSecretFiles,
   MAX_SECRET_BYTES,
@@ -68,13 +69,17 @@ async function checkSecrets(
   directory: string,
 ): Promise<readonly FileProblem[]> {
   const problems: FileProblem[] = [];
-  for (const name of new Set(
-    documents.flatMap((document) => listReferencedSecretFiles(document)).map((file) => file.name),
-  )) {
+  const referenced = documents.flatMap((document) => listReferencedSecretFiles(document));
+  for (const { name, field } of new Map(referenced.map((file) => [file.name, file])).values()) {
     const path = `${SECRETS_SUBDIRECTORY_NAME}/${name}`;
     const read = await files.read(join(directory, path), { maxBytes: MAX_SECRET_BYTES });
-    const unfilled = read.ok ? findUnfilledSecret(decodeUserText(read.value)) : undefined;
-    if (unfilled !== undefined)
+    if (!read.ok) continue;
+    const text = decodeUserText(read.value);
+    const content = isSecretContentField(field) ? checkSecretContent(field, path, text) : undefined;
+    const unfilled = findUnfilledSecret(text);
+    if (content?.ok === false)
+      problems.push([secretFilePath(name), problem("value", content.error.message, content.error.hint)]);
+    else if (unfilled !== undefined)
       problems.push([secretFilePath(name), problem("unfilled-secret", `${path} ${unfilled.reason}`, unfilled.hint)]);
   }
   return problems;

@@ -20,6 +20,7 @@ import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { findHandEdits, backUpHandEditedFiles } from "../keep-hand-edits.ts";
 import { withStoredVrrpPassword } from "../vrrp-password.ts";
 import { renderExpectedFilesAndUnits } from "../expected.ts";
+import { withStoredSecretContent } from "../secret-content.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
 import { hashRenderInputs } from "../input-hash.ts";
 import type { PlannedFileChange } from "../plan.ts";
@@ -222,7 +223,8 @@ async function prepareRerender({
   const keyFiles = files.filter((file) => findSecretPlaceholderField(file) !== undefined);
   const untouched = new Set(keyFiles.map(({ path }) => path));
   const others = files.filter(({ path }) => !untouched.has(path));
-  const filled = fillSecretPlaceholders(others, await loadStoredOutboundPasswords(host, document, secrets.value));
+  const passwords = await loadStoredOutboundPasswords(host, document, secrets.value);
+  const filled = fillSecretPlaceholders(others, await withStoredSecretContent(host, document, passwords));
   if (!filled.ok) return filled;
   const known = Object.entries(baseline.rendered).filter(([path]) => !untouched.has(path));
   const plan = planRerender(filled.value, Object.fromEntries(known), sha256Of);

@@ -7,6 +7,7 @@ import type { Finding } from "../../lib/core/finding.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type AppliedConfigBaseline, formatOperationBusyMessage } from "../../state/model.ts";
+import type { SecretContents } from "../../config/secret-content.ts";
 import type { Operation, Requester } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { ApplyMode } from "../mode.ts";
@@ -104,6 +105,8 @@ export interface ParsedApply extends ApplyRequest {
 export interface PlannedApply extends ParsedApply {
   readonly plan: ApplyPlan;
   readonly answer: ApplyAnswer;
+  /** The secret content of both documents. */
+  readonly contents: Readonly<Record<"running" | "proposal", SecretContents>>;
   /** The operator CA that the node trusts once the change is confirmed. */
   readonly newCa?: PendingOperatorCa;
 }

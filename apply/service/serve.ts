@@ -19,6 +19,8 @@ import { checkUnicastPeersChange } from "../ha.ts";
 import { findSecretChanges } from "../new-secrets.ts";
 import { lintOutdatedK0sVersion } from "../k0s-version.ts";
 import { addKubernetesNodeToPlan, planK0sUnitEdit } from "../labels/apply.ts";
+import { rememberSecretContent } from "../former-secrets.ts";
+import { resolveSecretContent } from "../secret-content.ts";
 import { checkLinkChanges } from "../links.ts";
 import { checkVolumesChange } from "../volumes.ts";
 import { prepareAddressMove } from "../move/check.ts";
@@ -107,6 +109,9 @@ async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Prom
   const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
   const secrets = await findSecretChanges(host, { ...request, fingerprintKey });
   if (!secrets.ok) return refusalFromError(400, secrets.error);
+  const handedOver = state.handover.done()?.stack;
+  const contents = await resolveSecretContent(host, { ...request, fingerprintKey, handedOver });
+  if (!contents.ok) return refusalFromError(400, contents.error);
   const mode = await prepareMode(node, request);
   if (!mode.ok) return refuseMode(mode.error);
   const unit = await planK0sUnitEdit(host, request, mode.value.edits);
@@ -115,7 +120,8 @@ async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Prom
     ...request,
     mode: mode.value,
     unit: unit.value,
-    newSecrets: secrets.value.taken,
+    newSecrets: [...secrets.value.taken, ...contents.value.updates],
+    stacks: contents.value.stacks,
     isConfirmed: request.confirmWithinMs !== undefined,
   });
   const refusal = checkPlan(node, request, basePlan) ?? (await checkLiveNode(node, request, mode.value));
@@ -126,7 +132,11 @@ async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Prom
   if ("kind" in prunePlan) return prunePlan;
   const filesPlan = await addHandEditsToPlan(node, await addNextRunsToPlan(node, prunePlan, proposal), request);
   const plan = await addKubernetesNodeToPlan(node, filesPlan, { ...request, hostname: baseline.hostname });
-  const warnings = [...secrets.value.warnings, ...lintOutdatedK0sVersion(proposal, baseline.k0sVersion)];
+  const warnings = [
+    ...secrets.value.warnings,
+    ...contents.value.warnings,
+    ...lintOutdatedK0sVersion(proposal, baseline.k0sVersion),
+  ];
   const { unicastSourceIp } = baseline.addresses;
   const answer = {
     ...buildApplyResponse(plan, proposal, [
@@ -138,7 +148,7 @@ async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Prom
     ...mode.value.answer,
     ...(request.isRollingStep === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
-  return { ...request, plan, answer };
+  return { ...request, plan, answer, contents: contents.value };
 }
 
 function checkPlan({ state }: ApplyDependencies, request: ParsedApply, plan: ApplyPlan): ApplyRefusal | undefined {
@@ -193,6 +203,9 @@ async function startApply(dependencies: ApplyDependencies, request: PlannedApply
   const { running, proposal, plan, answer, isCoordinated = false } = request;
   const charts = await checkNewChartFilesPresent(host, running, proposal);
   if (!charts.ok) return refusalFromError(409, charts.error);
+  const versions = [request.contents.proposal, request.contents.running];
+  const remembered = await rememberSecretContent(host, dependencies.paths.stateDir, versions);
+  if (!remembered.ok) return refusalFromError(503, remembered.error);
   const newCa = await readNewCa(dependencies, proposal, plan);
   if ("kind" in newCa) return newCa;
   const planned = { ...request, ...newCa };
@@ -248,7 +261,14 @@ async function readNewCa(
  */
 async function checkControllerCoordination(
   { host, state }: Pick<ApplyDependencies, "host" | "state">,
-  { proposal, baseline, plan, isCoordinated = false, isRollingStep = false, rotate = {} }: Omit<PlannedApply, "answer">,
+  {
+    proposal,
+    baseline,
+    plan,
+    isCoordinated = false,
+    isRollingStep = false,
+    rotate = {},
+  }: Omit<PlannedApply, "answer" | "contents">,
 ): Promise<Pick<ApplyAnswer, "controlPlane"> | ApplyRefusal> {
   const isUncoordinatedContentChange =
     !isCoordinated && changesClusterContent(plan.diff.fields, state.handover.done()?.stack);

@@ -9,6 +9,7 @@ import {
   MAX_SECRET_BYTES,
   SECRET_NAME_RULE_TEXT,
   secretFilePath,
+  type SecretFileRef,
   validateSecretFile,
 } from "../../config/secret-files.ts";
 import { findUnfilledSecret } from "../../config/unfilled-secret.ts";
@@ -24,6 +25,10 @@ import { askYesNo } from "../shell/confirmation-prompt.ts";
 import { isUnknownBodyField } from "../client/too-old.ts";
 
 export type SecretsByName = Readonly<Record<string, string>>;
+
+/** An older node refuses the field even if it is empty. */
+export const toSecretsField = (secrets: SecretsByName = {}): { readonly secrets?: SecretsByName } =>
+  Object.keys(secrets).length === 0 ? {} : { secrets };
 
 export const secretFlagSpec: FlagSpec = {
   name: "secret",
@@ -115,6 +120,42 @@ export async function readSecretFileToSend(
   return problem === undefined
     ? ok(read.value)
     : { ok: false, error: { ...problem, message: `${problem.message}; nothing was sent` } };
+}
+
+export interface SecretSources {
+  /** The secrets from `--secret`. */
+  readonly explicit: SecretsByName;
+  /** The directory of the cluster file. Absent for standard input. */
+  readonly directory: string | undefined;
+}
+
+/** Returns a secret from `--secret` or from `secrets/` next to the cluster file, or undefined if it is in neither. */
+export async function readSuppliedSecret(
+  context: CctlContext,
+  { explicit, directory }: SecretSources,
+  { name }: Pick<SecretFileRef, "name">,
+): Promise<Result<string | undefined, AppError>> {
+  if (Object.hasOwn(explicit, name)) return ok(explicit[name]);
+  if (directory === undefined) return ok(undefined);
+  const path = join(directory, SECRETS_SUBDIRECTORY_NAME, name);
+  const stats = await context.files.stat(path);
+  if (!stats.ok) return stats;
+  return stats.value === null ? ok(undefined) : readSecretFileToSend(context, name, path, path);
+}
+
+export type ReadSecret = (file: SecretFileRef) => Promise<Result<string | undefined, AppError>>;
+
+export async function readSecrets(
+  files: readonly SecretFileRef[],
+  readSecret: ReadSecret,
+): Promise<Result<SecretsByName, AppError>> {
+  const secrets: Record<string, string> = {};
+  for (const file of files) {
+    const secret = await readSecret(file);
+    if (!secret.ok) return secret;
+    if (secret.value !== undefined) secrets[file.name] = secret.value;
+  }
+  return ok(secrets);
 }
 
 /**

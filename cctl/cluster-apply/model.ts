@@ -128,6 +128,8 @@ export interface PlannedMachine extends RenderedMachine {
   readonly taints?: readonly KubernetesNodeChange[];
   /** The secrets that the machine lacks, except for the join token. */
   readonly secrets: SecretsByName;
+  /** The files with secret content, which a controller in service gets with the change of its add-ons and manifests. */
+  readonly contents?: SecretsByName | undefined;
   /** The reasons for which this machine stops the whole plan. */
   readonly problems: readonly Finding[];
   /** The running document with only the new storage, and the node's plan for it. `answer` covers the other changes. */

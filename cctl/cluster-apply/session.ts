@@ -4,7 +4,7 @@ import type { ClusterFile } from "../../config/cluster/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { ImageArchiveReport } from "../../lib/images/model.ts";
-import type { SecretsByName } from "../actions/secrets.ts";
+import type { SecretSources } from "../actions/secrets.ts";
 import type { VolumeDataOptions } from "../actions/volume-restore.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
@@ -55,10 +55,3 @@ export const interruptedFailure = (): Result<never, AppError> =>
   fail("interrupted", "interrupted; the machines go on with what they have already started", {
     hint: "run the same command again to continue",
   });
-
-export interface SecretSources {
-  /** The secrets from `--secret`. */
-  readonly explicit: SecretsByName;
-  /** The directory of the cluster file. Absent for standard input. */
-  readonly directory: string | undefined;
-}

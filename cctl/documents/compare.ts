@@ -1,4 +1,5 @@
 /** Compares a cluster file with its machines. It claims nothing, and changes neither a machine nor the store. */
+import { dirname } from "node:path";
 import type { NodeAnswer } from "../../api/node.ts";
 import { isControllerMachine } from "../../config/cluster/model.ts";
 import { findDocumentMeshAddress } from "../../config/cluster/render.ts";
@@ -9,6 +10,8 @@ import { type AppError, appError, fail, findRefusal } from "../../lib/core/app-e
 import { ok } from "../../lib/core/result.ts";
 import { readUnverifiedRole } from "../../lib/pki/verify.ts";
 import type { CctlContext } from "../cli/context.ts";
+import { listSecretContentFiles } from "../../config/secret-files.ts";
+import { readSecrets, readSuppliedSecret, type SecretsByName, toSecretsField } from "../actions/secrets.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type ClusterMember, type Known, type LiveNode, listMembers, runsControlPlane } from "../engine/model.ts";
 import { readClusterState } from "../engine/snapshot.ts";
@@ -42,7 +45,8 @@ interface ComparedMachine extends SeenMachine, LiveNode {
 
 /**
  * `statuses` has the results of the file's enrolled machines, whose identities the caller has checked. A node's dry run
- * takes seconds, so unless `isThorough` is set, only a node whose document seems to differ is asked for one.
+ * takes seconds, so unless `isThorough` is set, only a node whose document seems to differ, or has secret content, is
+ * asked for one.
  */
 export async function compareClusterFile(
   context: CctlContext,
@@ -72,7 +76,11 @@ export async function compareClusterFile(
     await mapConcurrently(rendered.value, async (one) => {
       const paths = listChangedPaths(one);
       if (!isAdmin) addUnconfirmedPaths(one.result, paths);
-      else if (isThorough || paths.length > 0) await addDryRun(one, paths);
+      else if (isThorough || paths.length > 0 || listSecretContentFiles(one.document).length > 0) {
+        const contents = await readLocalContents(context, file, one);
+        if (contents.ok) await addDryRun(one, paths, contents.value);
+        else one.result.error = contents.error;
+      }
       one.result.differences.push(...listNotInForce(one, runsPods));
     });
   }
@@ -152,11 +160,21 @@ function addUnconfirmedPaths({ differences, notCompared }: MachineComparison, pa
     );
 }
 
+function readLocalContents(
+  context: CctlContext,
+  { path }: ClusterFileNodes,
+  { document }: RenderedDocument,
+): Promise<Known<SecretsByName>> {
+  const sources = { explicit: {}, directory: path === "-" ? undefined : dirname(path) };
+  return readSecrets(listSecretContentFiles(document), (file) => readSuppliedSecret(context, sources, file));
+}
+
 async function addDryRun(
   { client, text, result }: ComparedMachine & RenderedDocument,
   paths: readonly string[],
+  contents: SecretsByName,
 ): Promise<void> {
-  const planned = await client.post("/v1/config?dryRun=true", { document: text });
+  const planned = await client.post("/v1/config?dryRun=true", { document: text, ...toSecretsField(contents) });
   if (!planned.ok) {
     // A change that the node would refuse is a difference all the same.
     if (paths.length === 0 || findRefusal(planned.error) === undefined) result.error = planned.error;

@@ -5,6 +5,14 @@ export const MISSING_CHART_FILE_HINT =
 
 /** Messages about an add-on's timeout, chart file and repository credentials. */
 export const addonValidationMessages = {
+  inexactNumber: (): ValidationProblem =>
+    problem("value", "this value is read as a number that cannot be kept exactly", "put the value in quotes"),
+  secretFile: (): ValidationProblem =>
+    problem(
+      "value",
+      "expected a path of the form /etc/corium/secrets/NAME",
+      "put the file in secrets/NAME next to the document; NAME has letters, digits, dots, hyphens and underscores",
+    ),
   timeoutRange: (): ValidationProblem =>
     problem("value", "the timeout must be between 10s and 6h", "use a duration such as 20m"),
   chartFilePath: (path: string): ValidationProblem =>

@@ -1,10 +1,15 @@
-import { parseKubernetesManifest } from "../manifest.ts";
+import { type ManifestPosition, type ParsedManifest, parseKubernetesManifest } from "../manifest.ts";
 import { isNamespacedKind } from "../namespaced.ts";
-import { quoteUserText } from "../messages/codes.ts";
+import { quoteUserText, type ValidationProblem } from "../messages/codes.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { getValueAtPath, type DocumentFieldPath } from "../path.ts";
-import { definedEntriesWithIndex, checkUniqueNames, type ValidationRuleContext } from "./rule.ts";
+import {
+  definedEntriesWithIndex,
+  checkMutuallyExclusiveFields,
+  checkUniqueNames,
+  type ValidationRuleContext,
+} from "./rule.ts";
 
 export function validateManifests(context: ValidationRuleContext): void {
   const stacks = context.draft.manifests ?? [];
@@ -17,15 +22,15 @@ export function validateManifests(context: ValidationRuleContext): void {
     if (files?.length === 0) context.report(path, crossFieldValidationMessages.noFiles());
     checkUniqueNames(context, path, files, "files");
     for (const [at, { content }] of definedEntriesWithIndex(files)) {
-      if (content !== undefined) checkContent(context, [...path, at, "content"], content);
+      const file = [...path, at];
+      checkMutuallyExclusiveFields(context, file, "content", "contentFrom");
+      if (content !== undefined) checkContent(context, [...file, "content"], content);
+      else if (!context.given([...file, "content"]) && !context.given([...file, "contentFrom"]))
+        context.report([...file, "content"], crossFieldValidationMessages.secretMissing("content", "contentFrom"));
     }
   }
 }
 
-/**
- * Checks that each YAML document parses and has an apiVersion and a kind. Empty documents are allowed if the file has
- * at least one object.
- */
 function checkContent(context: ValidationRuleContext, path: DocumentFieldPath, content: string): void {
   const manifest = parseKubernetesManifest(content);
   if (manifest.kind === "broken")
@@ -35,26 +40,32 @@ function checkContent(context: ValidationRuleContext, path: DocumentFieldPath, c
       manifest.offset,
     );
   if (manifest.kind === "too-deep") return context.report(path, yamlErrorMessages.tooDeep("value"));
-  for (const [index, object] of manifest.objects.entries()) {
+  // A node that already runs this document must keep working, even though k0s has never been able to create objects
+  // without a namespace.
+  for (const { problem, at } of findManifestProblems(manifest, { checksNamespaces: !context.isRunning }))
+    context.report(path, problem, at?.offset);
+}
+
+/**
+ * Checks that each YAML document has an apiVersion and a kind. Empty documents are allowed if the file has at least one
+ * object.
+ */
+export function findManifestProblems(
+  { objects, starts }: Extract<ParsedManifest, { kind: "objects" }>,
+  { checksNamespaces }: { readonly checksNamespaces: boolean },
+): readonly { readonly problem: ValidationProblem; readonly at?: ManifestPosition | undefined }[] {
+  for (const [index, object] of objects.entries()) {
     const missing = (["apiVersion", "kind"] as const).find((field) => object !== null && !hasText(object, field));
     if (missing !== undefined)
-      return context.report(
-        path,
-        crossFieldValidationMessages.manifestNoObject(index + 1, missing),
-        manifest.starts[index]?.offset,
-      );
+      return [{ problem: crossFieldValidationMessages.manifestNoObject(index + 1, missing), at: starts[index] }];
   }
-  if (manifest.objects.every((object) => object === null))
-    context.report(path, crossFieldValidationMessages.manifestEmpty());
-  // A node that already runs this document must keep working, even though k0s has never been able to create such
-  // objects.
-  if (context.isRunning) return;
-  for (const [index, object] of manifest.objects.entries()) {
-    const { line = 1, offset } = manifest.starts[index] ?? {};
-    for (const name of findObjectsWithoutNamespace(object)) {
-      context.report(path, crossFieldValidationMessages.manifestNoNamespace(name, line), offset);
-    }
-  }
+  if (objects.every((object) => object === null)) return [{ problem: crossFieldValidationMessages.manifestEmpty() }];
+  return (checksNamespaces ? objects : []).flatMap((object, index) =>
+    findObjectsWithoutNamespace(object).map((name) => ({
+      problem: crossFieldValidationMessages.manifestNoNamespace(name, starts[index]?.line ?? 1),
+      at: starts[index],
+    })),
+  );
 }
 
 /**

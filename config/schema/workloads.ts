@@ -54,6 +54,27 @@ const sha256 = checkedStringSchema((value) => (SHA256.test(value) ? undefined : 
   pattern: SHA256.source,
 });
 
+const SECRET_FILE = /^\/etc\/corium\/secrets\/[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
+
+/** Only a file in the secrets directory is allowed, because only such a file is sent, compared and backed up. */
+const secretFileSchema = (description: string, example: string) =>
+  z
+    .strictObject({
+      file: checkedStringSchema(
+        (value) => (SECRET_FILE.test(value) ? undefined : addonValidationMessages.secretFile()),
+        {
+          pattern: SECRET_FILE.source,
+        },
+      ).meta({
+        class: "safe",
+        description: "File on the node. cctl sends it from secrets/ next to the document.",
+        rule: "/etc/corium/secrets/NAME; at most 64 KiB",
+        examples: [example],
+      }),
+    })
+    .optional()
+    .meta({ description, examples: [{ file: example }] });
+
 export const addonsSchema = z
   .array(
     z.strictObject({
@@ -138,6 +159,10 @@ export const addonsSchema = z
         rule: "a map",
         examples: [{ crds: { enabled: true } }],
       }),
+      valuesFrom: secretFileSchema(
+        "Secret values, as YAML that is merged over values. Maps are merged by key; all other values are replaced.",
+        "/etc/corium/secrets/shop-values.yaml",
+      ),
     }),
   )
   .default([])
@@ -195,12 +220,19 @@ export const manifestsSchema = z
               rule: "must end in .yaml (k0s ignores other files), contain no slash, and be unique in the stack",
               examples: ["namespace.yaml"],
             }),
-            content: z.string().meta({
-              class: "safe",
-              description: "The Kubernetes objects, as YAML.",
-              rule: "YAML documents, each with apiVersion and kind, and with a namespace if the kind is namespaced",
-              examples: [MANIFEST_EXAMPLE],
-            }),
+            content: z
+              .string()
+              .optional()
+              .meta({
+                class: "safe",
+                description: "The Kubernetes objects, as YAML.",
+                rule: "YAML documents, each with apiVersion and kind, and with a namespace if the kind is namespaced; set exactly one of content and contentFrom",
+                examples: [MANIFEST_EXAMPLE],
+              }),
+            contentFrom: secretFileSchema(
+              "Where to get the content, if it is secret.",
+              "/etc/corium/secrets/shop-tls.yaml",
+            ),
           }),
         )
         .meta({

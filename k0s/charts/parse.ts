@@ -4,7 +4,8 @@ import { getValueAtPath } from "../../config/path.ts";
 import { canonicalJson } from "../../lib/core/canonical-json.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { redactKnownSecrets } from "../fill.ts";
+import { hasSecretContent, listSecretChartStrings } from "../secret-content.ts";
+import { redactKnownSecrets, redactSecretStrings } from "../fill.ts";
 import { isMap } from "../merge.ts";
 import type { KubectlGetResult, KubernetesObjectRef } from "../objects/parse.ts";
 import { findSecretLikeValues } from "../secret-like.ts";
@@ -143,7 +144,8 @@ function describeFailure(error: string, spec: unknown): Pick<ChartState, "error"
     ...findSecretLikeValues("repository", getValueAtPath(spec, ["repository"])),
     ...findSecretLikeValues("values", values),
   ]);
-  return { error: redactKnownSecrets(error, secrets), valuesData: hashValuesData(values) };
+  const masked = redactSecretStrings(error, listSecretChartStrings(textAt(spec, "values")));
+  return { error: redactKnownSecrets(masked, secrets), valuesData: hashValuesData(values) };
 }
 
 export const hashChartValues = (values: string): string => sha256Of(values.trim());
@@ -167,13 +169,15 @@ function pauseOf(metadata: unknown): UpgradePause {
 function chartState(item: Readonly<Record<string, unknown>>): ChartState {
   const { spec, status, metadata } = item;
   const revision = getValueAtPath(status, ["revision"]);
-  const error = textAt(status, "error");
   const [wanted, released, timeout] = [releaseAt(spec), releaseAt(status), textAt(spec, "timeout")];
   const leavingSinceMs = Date.parse(textAt(metadata, "deletionTimestamp"));
   const [chartName, resourceVersion] = [textAt(spec, "chartName"), textAt(metadata, "resourceVersion")];
   const lifted = textAt(getValueAtPath(metadata, ["annotations"]), LIFTED_ANNOTATION);
   const triedHash = textAt(status, "valuesHash");
   const wantedHash = sha256Of(textAt(spec, "releaseName") + textAt(spec, "values"));
+  // An error from an attempt with earlier secret values may quote them, and they can no longer be recognized.
+  const isUnmaskable = triedHash !== "" && triedHash !== wantedHash && hasSecretContent(textAt(spec, "values"));
+  const error = isUnmaskable ? "" : textAt(status, "error");
   return {
     revision: typeof revision === "number" ? revision : 0,
     updated: textAt(status, "updated"),

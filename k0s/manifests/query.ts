@@ -13,6 +13,7 @@ import {
   formatObjectName,
   type ManifestObject,
 } from "../objects/batch.ts";
+import { hasSecretContent } from "../secret-content.ts";
 import { K0S_MANIFESTS_DIR } from "../paths.ts";
 import { waitForCondition, type K0sWaitContext } from "../service/control.ts";
 import { isManifestObjectApplied } from "./applied.ts";
@@ -65,7 +66,9 @@ export async function readStackManifests(host: Host, stack: string): Promise<rea
   const objects: ManifestObject[] = [];
   for (const path of await yamlFiles(host, stack)) {
     const text = await host.files.readText(path, { maxBytes: MAX_FILE_BYTES });
-    if (text.ok) objects.push(...parseManifestObjects(text.value));
+    if (!text.ok) continue;
+    const origin = hasSecretContent(text.value) && { isSecret: true };
+    objects.push(...parseManifestObjects(text.value).map((object) => ({ ...object, ...origin })));
   }
   return objects;
 }

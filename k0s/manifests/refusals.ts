@@ -5,7 +5,8 @@
 import { getValueAtPath } from "../../config/path.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import { redactKnownSecrets } from "../fill.ts";
+import { redactKnownSecrets, redactSecretStrings } from "../fill.ts";
+import { listSecretObjectStrings } from "../secret-content.ts";
 import { apiKindKey, parseUnknownKubernetesKinds, formatObjectName, type ManifestObject } from "../objects/batch.ts";
 import { findSecretLikeValues } from "../secret-like.ts";
 
@@ -68,7 +69,9 @@ export function formatManifestRejection(
 ): string {
   // Kubernetes quotes submitted values in its errors, and anyone with read access to the node sees this message.
   const secrets = new Map(wanted.flatMap((object) => [...secretsOf(object)]));
-  const formatted = reasons.map((reason) => formatReason(reason, wanted, (text) => redactKnownSecrets(text, secrets)));
+  const strings = wanted.flatMap(({ whole, isSecret }) => (isSecret === true ? listSecretObjectStrings(whole) : []));
+  const redact = (text: string): string => redactKnownSecrets(redactSecretStrings(text, strings), secrets);
+  const formatted = reasons.map((reason) => formatReason(reason, wanted, redact));
   return `k0s failed to apply objects in manifest stack ${stack}: ${[...new Set(formatted)].join("; ")}`;
 }
 

@@ -16,6 +16,8 @@ export interface KubernetesObjectId {
 export interface ManifestObject extends KubernetesObjectId {
   /** The complete object as parsed from its file. */
   readonly whole: unknown;
+  /** Set by `readStackManifests` if the file has secret content. */
+  readonly isSecret?: boolean;
 }
 
 const textAt = (value: unknown, ...path: readonly string[]): string => {

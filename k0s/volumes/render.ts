@@ -2,6 +2,7 @@
 import type { Document, ManifestStack } from "../../config/document.ts";
 import { DEFAULT_VOLUME_IMAGES } from "../../config/schema/volumes.ts";
 import { formatPortableYaml } from "../yaml.ts";
+import { resolveManifestStacks, type SecretContents } from "../../config/secret-content.ts";
 import { PROVISIONER_NAMESPACE as NAMESPACE, VOLUMES_PROVISIONER, VOLUMES_STORAGE_CLASS } from "./model.ts";
 
 /** The name of a stack under `manifests` cannot contain an underscore, so it never collides with this one. */
@@ -158,8 +159,12 @@ const STORAGE_CLASS = {
 };
 
 /** Returns every stack that the document has k0s apply: those under `manifests`, and the one for `volumes`. */
-export function listManifestStacks(document: Document | undefined): readonly ManifestStack[] {
-  if (document?.volumes === undefined || document.role === "worker") return document?.manifests ?? [];
+export function listManifestStacks(
+  document: Document | undefined,
+  contents?: SecretContents,
+): readonly ManifestStack[] {
+  const stacks = document === undefined ? [] : resolveManifestStacks(document, contents);
+  if (document?.volumes === undefined || document.role === "worker") return stacks;
   const images = { ...DEFAULT_VOLUME_IMAGES, ...document.volumes.images };
   const objects = [
     ...buildAccessObjects(),
@@ -168,5 +173,5 @@ export function listManifestStacks(document: Document | undefined): readonly Man
     STORAGE_CLASS,
   ];
   const content = objects.map((object) => formatPortableYaml(object)).join("---\n");
-  return [...document.manifests, { name: VOLUMES_STACK, files: [{ name: `${NAME}.yaml`, content }] }];
+  return [...stacks, { name: VOLUMES_STACK, files: [{ name: `${NAME}.yaml`, content }] }];
 }

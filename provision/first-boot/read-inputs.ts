@@ -14,6 +14,7 @@ import { appError, fail } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { redactUrl } from "../../lib/core/redact-url.ts";
+import { isSecretContentField } from "../../config/secret-content.ts";
 import { choosePauseMs, pollUntil } from "../../lib/wait/poll.ts";
 import { parseDuration } from "../../config/duration.ts";
 import { findDateError, waitForRemoteAndTime } from "./certificate-dates.ts";
@@ -253,7 +254,11 @@ async function attemptSecret(
 ): Promise<SecretFetchAttempt> {
   if (source.file !== undefined) {
     const text = await host.files.readText(source.file, { maxBytes: 1_048_576 });
-    return text.ok ? toSecretFetchAttempt(text.value, source.file) : classifySecretFileError(text.error, source.file);
+    if (!text.ok) return classifySecretFileError(text.error, source.file);
+    // Whitespace around YAML is part of its meaning.
+    return isSecretContentField(path)
+      ? { kind: "value", text: text.value }
+      : toSecretFetchAttempt(text.value, source.file);
   }
   let bearer: Secret | undefined;
   if (source.authFile !== undefined) {

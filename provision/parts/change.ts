@@ -21,6 +21,7 @@ import {
   sshConfigChangeHooks,
   upsConfigChangeHooks,
 } from "./set-services.ts";
+import { fillSecretContent } from "../../k0s/secret-content.ts";
 import { ethernetChangeHooks } from "../network/ethernet.ts";
 import { addressWaitChangeHooks } from "./set-address-waits.ts";
 import { hostnameChangeHooks } from "./set-hostname.ts";
@@ -86,7 +87,9 @@ export function fillSecretPlaceholders(files: readonly RenderedFile[], secrets: 
   for (const file of files) {
     const withKeys = fillOverlayKeyPlaceholder(file, secrets);
     const withPasswords = withKeys.ok ? fillPasswordPlaceholders(withKeys.value, secrets) : withKeys;
-    const filled = withPasswords.ok ? fillK0sSecrets(withPasswords.value, secrets) : withPasswords;
+    const withK0s = withPasswords.ok ? fillK0sSecrets(withPasswords.value, secrets) : withPasswords;
+    // Secret content comes last, so that nothing in it is taken for a placeholder.
+    const filled = withK0s.ok ? fillSecretContent(withK0s.value, secrets) : withK0s;
     if (!filled.ok) return filled;
     all.push(filled.value);
   }

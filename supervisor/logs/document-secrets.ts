@@ -5,6 +5,7 @@
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { parseKubernetesManifest } from "../../config/manifest.ts";
 import { getValueAtPath } from "../../config/path.ts";
+import { listSecretContentFields, type SecretContentField } from "../../config/secret-content.ts";
 import { redactRawDocument } from "../../config/redact.ts";
 import { findSecretLikeValues } from "../../k0s/secret-like.ts";
 
@@ -16,6 +17,8 @@ export interface DocumentSecrets {
   /** All other strings in add-on values and patches, because any of them could be a secret. */
   readonly possibleSecrets: readonly string[];
   readonly files: readonly string[];
+  /** The fields with secret content. Empty if the document is invalid. */
+  readonly contentFields: readonly SecretContentField[];
 }
 
 /** Shorter values are common words such as `true`, `admin` or `Always`, which appear all over a log. */
@@ -26,7 +29,7 @@ export const parseRawDocument = (text: string): unknown =>
   parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).raw;
 
 export function findDocumentSecrets(text: string): DocumentSecrets {
-  const raw = parseRawDocument(text);
+  const { raw, document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   const fields: unknown[] = [];
   const freeFormValues: unknown[] = [];
   const withoutSecretFields = redactRawDocument(raw, { mark: (_, value) => void fields.push(value) });
@@ -49,6 +52,7 @@ export function findDocumentSecrets(text: string): DocumentSecrets {
     ],
     possibleSecrets: secretStringsIn(values, true).filter(({ length }) => length >= MIN_POSSIBLE_SECRET_LENGTH),
     files: [...stringsAtKey(sources, "file"), ...stringsAtKey(sources, "authFile")],
+    contentFields: document === undefined ? [] : listSecretContentFields(document),
   };
 }
 

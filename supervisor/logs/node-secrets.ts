@@ -10,6 +10,10 @@ import type { Host } from "../../lib/core/ports.ts";
 import { SECRET_KEY_NAME_PATTERN } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { parseMediaClaim } from "../../lib/pki/media-proof.ts";
+import { readSourceContents, readWrittenContents } from "../../apply/secret-content.ts";
+import { listSecretContentStrings } from "../../k0s/secret-content.ts";
+import type { SecretContentField } from "../../config/secret-content.ts";
+import { readFormerSecrets } from "../../apply/former-secrets.ts";
 import { LUKS_KEY_DIRECTORY } from "../../luks/argv.ts";
 import {
   registryHostsFilePath,
@@ -60,9 +64,16 @@ export function createNodeSecretMasker(
       parsed.set(sha256, found);
       return found;
     });
+    const contentFields = documents.flatMap((document) => document.contentFields);
     const found = [
+      ...(await readSecretContentStrings(ports, contentFields)),
       ...documents.flatMap(({ secrets, possibleSecrets }) => (isWary ? [...secrets, ...possibleSecrets] : secrets)),
-      ...(await readSecretFiles(ports, new Set(documents.flatMap(({ files }) => files)), readReferenced)),
+      ...(await readSecretFiles(
+        ports,
+        new Set(documents.flatMap(({ files }) => files)),
+        readReferenced,
+        contentFields,
+      )),
       ...(await readRenderedSecrets(ports)),
       ...(await readBootSecrets(ports, isWary)),
     ];
@@ -130,7 +141,10 @@ async function readSecretFiles(
   ports: SecretMaskerDependencies,
   referencedPaths: ReadonlySet<string>,
   readReferenced: ReferencedFileReader,
+  contentFields: readonly SecretContentField[],
 ): Promise<readonly string[]> {
+  // Lines such as `kind: Secret` are not secret, so only the values in these files are masked.
+  const yamlFiles = new Set(contentFields.map(({ source }) => source.file));
   const own = new Set([K0S_JOIN_TOKEN_PATH]);
   for (const directory of [NODE_SECRETS_DIRECTORY, WIREGUARD_KEY_DIRECTORY.path, LUKS_KEY_DIRECTORY]) {
     for (const name of await listDirectoryOrEmpty(ports, directory)) {
@@ -138,13 +152,27 @@ async function readSecretFiles(
     }
   }
   const contents = await Promise.all(
-    [...own.union(referencedPaths)].map((path) =>
+    [...own.union(referencedPaths).difference(yamlFiles)].map((path) =>
       own.has(path) ? readBytesOrEmpty(ports, path, MAX_SECRET_BYTES) : readReferenced(path),
     ),
   );
   return contents.flatMap((bytes) =>
     bytes.toString().includes("\ufffd") ? [bytes.toString("base64"), bytes.toString("hex")] : [bytes.toString()],
   );
+}
+
+/** Reads the values in secret content: as it is stored, as it is in use, and as it was before. */
+async function readSecretContentStrings(
+  { host, paths }: SecretMaskerDependencies,
+  fields: readonly SecretContentField[],
+): Promise<readonly string[]> {
+  const distinct = new Map(fields.map((field) => [`${field.path} ${field.source.file}`, field]));
+  const strings = [...(await readFormerSecrets(host, paths.stateDir))];
+  for (const field of distinct.values()) {
+    const contents = [...(await readSourceContents(host, [field])), ...(await readWrittenContents(host, [field]))];
+    strings.push(...contents.flatMap((entry) => listSecretContentStrings(...entry)));
+  }
+  return strings;
 }
 
 /** Reads secrets from rendered config files, because a secret fetched from a URL is stored nowhere else on the node. */

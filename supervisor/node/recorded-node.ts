@@ -10,6 +10,9 @@ import { parseK0sUnitCommand } from "../../k0s/parse.ts";
 import { K0S_CONFIG_PATH, K0S_MANIFESTS_DIR, SYSTEMD_UNIT_DIRECTORY } from "../../k0s/paths.ts";
 import { includesAllK0sArguments, isSameUnitCommand } from "../../k0s/unit.ts";
 import type { ReplacedDisk } from "../../lib/core/disk.ts";
+import { listSecretContentFields } from "../../config/secret-content.ts";
+import { fillSecretContent } from "../../k0s/secret-content.ts";
+import { readWrittenContents, toSecrets } from "../../apply/secret-content.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
@@ -109,7 +112,9 @@ export async function findFilesRenderedDifferently(
     if (path !== K0S_CONFIG_PATH) continue;
     const found = await host.files.readText(path, { maxBytes: MAX_BYTES });
     const text = found.ok ? restoreSecretPlaceholders(found.value, { secretFingerprints, fingerprintKey }) : undefined;
-    if (text !== content) differing.push(path);
+    const stored = await readWrittenContents(host, recorded.document ? listSecretContentFields(recorded.document) : []);
+    const filled = fillSecretContent(file, toSecrets(stored));
+    if (!filled.ok || text !== filled.value.content) differing.push(path);
   }
   const unit = expected.units.find(isK0sUnit);
   const command = unit === undefined ? undefined : await readCommand(host, unit);

@@ -20,6 +20,7 @@ import { err, ok, type Result } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { findReachableStaleControllers } from "./datastore/stale-controllers.ts";
 import { isK0sDataOnDataDisk, lintRestore } from "../../provision/first-boot/restore-plan.ts";
+import { readRestoreContents } from "./secret-content.ts";
 import { lintRestoreFixedSettings, listResourcesLostByRestore } from "./datastore/removals.ts";
 import { listUnknownManifestStacks } from "./datastore/stacks.ts";
 import { readCniHandoverFromBackup } from "../../state/backup-database.ts";
@@ -189,6 +190,7 @@ async function inspectInService(
     removals: listResourcesLostByRestore({
       before,
       after: document,
+      contents: await readRestoreContents(ports.host, backup.files, before, document),
       addons: manifest.addons ?? [],
       handedOver: state.handover.done()?.stack,
       strayStacks: strayStacks.value,
@@ -249,6 +251,7 @@ async function inspectBeforeFirstBoot(
     removals: listResourcesLostByRestore({
       before,
       after: document,
+      contents: await readRestoreContents(ports.host, backup.files, before, document),
       addons: manifest.addons ?? [],
       handedOver: handedOver.value?.stack,
       strayStacks: [],

@@ -7,6 +7,7 @@ import {
   MAX_SECRET_FILES,
   NODE_SECRETS_DIRECTORY,
   listReferencedSecretFiles,
+  secretFilePath,
   validateSecretFile,
 } from "../../config/secret-files.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -14,6 +15,7 @@ import { appError } from "../../lib/core/app-error.ts";
 import { findMissingSecrets, snapshotSecrets, storeSecrets } from "../../provision/machine/store-secrets.ts";
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { isProvisioning } from "./accept-document.ts";
+import { isSecretContentField } from "../../config/secret-content.ts";
 import { problem, type ErrorResponse, formatErrorForResponse } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 import { overlayKeyPathsByField } from "../../wireguard/render.ts";
@@ -112,9 +114,13 @@ export async function storeSecretsAndApply(
   if (Object.keys(secrets).length === 0) return apply.run();
   const planned = await apply.plan();
   if (planned.kind === "refused") return planned;
-  const before = await snapshotSecrets(host, Object.keys(secrets));
+  // The apply writes the files in its plan itself, and rolls them back with the others.
+  const written = new Set(planned.answer.files.map(({ path }) => path));
+  const others = Object.fromEntries(Object.entries(secrets).filter(([name]) => !written.has(secretFilePath(name))));
+  const before = await snapshotSecrets(host, Object.keys(others));
   if (!before.ok) return storeFailed(before.error);
-  const stored = await storeSecrets(host, secrets);
+  const created = await host.files.mkdir(NODE_SECRETS_DIRECTORY, { mode: 0o700 });
+  const stored = created.ok ? await storeSecrets(host, others) : created;
   if (!stored.ok) return storeFailed(stored.error);
   const documentId = state.baseline.get()?.document.id;
   const outcome = await apply.run();
@@ -139,6 +145,7 @@ export async function findMissingSecretsForApply(
   const fileOf = overlayKeyPathsByField(document);
   const needed = listReferencedSecretFiles(document, (field) => {
     if (field.startsWith(OPERATOR_CA)) return changes(OPERATOR_CA) === true;
+    if (isSecretContentField(field)) return true;
     if (field.startsWith("ha.")) return changes("ha.authPassFrom.") ?? true;
     if (field.startsWith("backup.")) return changes("backup.s3.") ?? true;
     if (isOutboundPasswordField(field)) return plan === undefined || isPasswordFieldChanged(plan.fields, field);

@@ -5,6 +5,7 @@
 import { hashClusterSettings } from "../../apply/cluster-content.ts";
 import type { Document } from "../../config/document.ts";
 import type { Host } from "../../lib/core/ports.ts";
+import { listFieldsInUse, readWrittenContents } from "../../apply/secret-content.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
@@ -23,5 +24,6 @@ export async function readClusterSettingsDigest(
   if (document?.role === undefined || document.role === "worker") return undefined;
   const key = await host.files.readText(CLUSTER_CA_KEY_PATH, { maxBytes: 64 * 1024 });
   if (!key.ok) return undefined;
-  return hashClusterSettings(document, sha256Of(`cluster-digest:${key.value}`), handedOver);
+  const contents = await readWrittenContents(host, listFieldsInUse(document, handedOver));
+  return hashClusterSettings(document, sha256Of(`cluster-digest:${key.value}`), handedOver, contents);
 }

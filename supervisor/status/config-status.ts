@@ -7,7 +7,6 @@ import { diffDocuments } from "../../diff/classify.ts";
 import { findDriftReasons, type ObservedNodeConfig } from "../../apply/drift.ts";
 import { renderExpectedFilesAndUnits } from "../../apply/expected.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
-import { fingerprintSecret } from "../../diff/fingerprint.ts";
 import { findOwnNode, readLabelHistory, readOwnNodeDifferences } from "../../apply/labels/own-node.ts";
 import { nodeDiffersReason, nodeUnverifiedReason, toKubernetesNodePlan } from "../../apply/labels/report.ts";
 import {
@@ -25,12 +24,12 @@ import {
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { listSecretFields } from "../../config/secrets.ts";
+import { fingerprintResolvedSecret } from "../../apply/input-hash.ts";
 import { createLastValueCache } from "../../lib/core/memoize.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import type { NetworkOutage } from "../../provision/network/outage.ts";
-import { toSecretFetchAttempt } from "../../provision/machine/secrets.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import type { OperationKind } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
@@ -250,8 +249,8 @@ async function findChangedSecrets(
   for (const { path, file } of document === undefined ? [] : listFileBackedSecrets(listSecretFields(document))) {
     const known = baseline.secretFingerprints[path];
     const text = known === undefined ? undefined : await host.files.readText(file, { maxBytes: MAX_BYTES });
-    const now = text?.ok === true ? toSecretFetchAttempt(text.value, file) : undefined;
-    if (now?.kind === "value" && fingerprintSecret(fingerprintKey, now.text) !== known)
+    const now = text?.ok === true ? text.value : "";
+    if (now.trim() !== "" && fingerprintResolvedSecret(fingerprintKey, path, now) !== known)
       reasons.push(secretChangedReason(path, file));
   }
   return reasons;

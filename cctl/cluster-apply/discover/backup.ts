@@ -17,7 +17,7 @@ import { escapeControlChars } from "../../output/printable.ts";
 import type { CheckedBackup, RenderedMachine } from "../model.ts";
 import { type BackupChoice, type ClusterIdentity, chooseBackups, listClustersOfFile } from "../plan/choose-backup.ts";
 import type { ApplySession } from "../session.ts";
-import type { ReadSecret } from "./secrets.ts";
+import type { ReadSecret } from "../../actions/secrets.ts";
 import { type ReadableBackup, listStoredBackups } from "./stored-backups.ts";
 
 type Candidate = Pick<ReadableBackup, "name" | "place" | "read"> & { readonly isLocalFile?: true };

@@ -3,7 +3,7 @@ import { listChartFiles } from "../../../config/chart-files.ts";
 import { getMachineEndpoint } from "../../../config/cluster/model.ts";
 import { JOIN_TOKEN_SECRET } from "../../../config/cluster/render.ts";
 import { parseIp } from "../../../config/ip.ts";
-import { type SecretFileRef, listReferencedSecretFiles } from "../../../config/secret-files.ts";
+import { type SecretFileRef, listReferencedSecretFiles, listSecretContentFiles } from "../../../config/secret-files.ts";
 import { type AppError, hasErrorCode } from "../../../lib/core/app-error.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { collectResults, ok } from "../../../lib/core/result.ts";
@@ -11,6 +11,7 @@ import { planNodeMove } from "../../actions/move-node.ts";
 import { toPruneFields } from "../../actions/prune.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
+import { type ReadSecret, readSecrets, toSecretsField } from "../../actions/secrets.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
 import { type ApplyRequest, type PlannedMachine, type RenderedMachine, isNamedIn, problemFromError } from "../model.ts";
 import { findReachableEndpoint, toGrowFields } from "../plan/grow.ts";
@@ -25,7 +26,6 @@ import {
 import { buildMoveDryRun, planNewAddress } from "../plan/new-address.ts";
 import { type StorageEdit, listNewStorage, requireStorageFlag, splitStorageEdit } from "../plan/storage.ts";
 import { toTunnelFields } from "../plan/tunnel.ts";
-import { type ReadSecret, readSecrets } from "./secrets.ts";
 import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
 
 /** Returns an error only if a request or reading a secret fails. A node's refusal is returned in its `problems`. */
@@ -90,7 +90,11 @@ async function dryRunDocument(
   const files = listSecretFiles(one);
   // A node in service gets only the secrets that it lacks. A new machine may hold a secret of an earlier attempt, so it
   // gets every secret that is at hand, and needs only one dry run, which probes the network for several seconds.
-  const first = status.bootstrapped ? await client.post("/v1/config?dryRun=true", body) : undefined;
+  // Secret content is always sent, because only the node can tell whether it has changed.
+  const contents = await readSecrets(status.bootstrapped ? listSecretContentFiles(one.document) : [], readSecret);
+  if (!contents.ok) return contents;
+  const withContents = { ...body, ...toSecretsField(contents.value) };
+  const first = status.bootstrapped ? await client.post("/v1/config?dryRun=true", withContents) : undefined;
   const missing = first === undefined ? files : filterMissingSecrets(files, first);
   // A VRRP password that an earlier attempt to grow has left on the node may not be the one for the new controllers.
   const isSent = (file: SecretFileRef): boolean =>
@@ -102,9 +106,9 @@ async function dryRunDocument(
   const response =
     first !== undefined && Object.keys(secrets).length === 0
       ? first
-      : await client.post("/v1/config?dryRun=true", { ...body, secrets }, headers);
+      : await client.post("/v1/config?dryRun=true", { ...body, secrets: { ...contents.value, ...secrets } }, headers);
   if (!response.ok && isRequestFailure(response.error)) return response;
-  return ok({ response, secrets, missing: filterMissingSecrets(files, first ?? response) });
+  return ok({ response, secrets, contents: contents.value, missing: filterMissingSecrets(files, first ?? response) });
 }
 
 async function dryRunMove(one: PlannedMachine, dryRun: DryRun, request: ApplyRequest): Promise<Known<PlannedMachine>> {

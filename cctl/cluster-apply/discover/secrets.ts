@@ -1,14 +1,11 @@
 /** Supplies the secret files that the machines' documents refer to. */
-import { join } from "node:path";
 import { isChartFileName, listChartFiles } from "../../../config/chart-files.ts";
-import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef } from "../../../config/secret-files.ts";
 import { type AppError, fail, hasErrorCode } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
-import { type SecretsByName, readSecretFileToSend } from "../../actions/secrets.ts";
+import { type ReadSecret, type SecretsByName, readSuppliedSecret } from "../../actions/secrets.ts";
 import { readLocalChartFiles } from "../../cli/chart-files.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { isUnknownRoute } from "../../client/too-old.ts";
-import type { Known } from "../../engine/model.ts";
 import {
   type ClusterSnapshot,
   type InspectedMachine,
@@ -17,13 +14,11 @@ import {
   isNamedIn,
 } from "../model.ts";
 import { isGrowingController } from "../plan/grow.ts";
-import type { ApplySession, SecretSources } from "../session.ts";
+import type { ApplySession } from "../session.ts";
 
 /** VRRP uses at most eight characters. 64 symbols make each of them uniformly random. */
 const PASSWORD_ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._";
 const PASSWORD_LENGTH = 8;
-
-export type ReadSecret = (file: SecretFileRef) => Promise<Result<string | undefined, AppError>>;
 
 /** Returns the function that reads the secrets of this run, and the VRRP password that new controllers get. */
 export async function openSecretReader(
@@ -69,19 +64,6 @@ export const withBackedUpSecrets =
     return supplied.ok && supplied.value === undefined && isBackedUp ? ok(backedUp[file.name]) : supplied;
   };
 
-export async function readSecrets(
-  files: readonly SecretFileRef[],
-  readSecret: ReadSecret,
-): Promise<Known<SecretsByName>> {
-  const secrets: Record<string, string> = {};
-  for (const file of files) {
-    const secret = await readSecret(file);
-    if (!secret.ok) return secret;
-    if (secret.value !== undefined) secrets[file.name] = secret.value;
-  }
-  return ok(secrets);
-}
-
 /**
  * Returns the VRRP password that controllers already use, which wins over any other because two passwords would mean
  * two holders of the virtual IP. Returns undefined if each of them has none, or is too old to report it.
@@ -106,17 +88,3 @@ export async function readVrrpPasswordInUse(
 
 export const generateVrrpPassword = ({ random }: CctlContext): string =>
   Array.from(random.bytes(PASSWORD_LENGTH), (byte) => PASSWORD_ALPHABET[byte & 63]).join("");
-
-/** Returns a secret from `--secret` or from `secrets/` next to the cluster file, or undefined if it is in neither. */
-export async function readSuppliedSecret(
-  context: CctlContext,
-  { explicit, directory }: SecretSources,
-  { name }: Pick<SecretFileRef, "name">,
-): Promise<Result<string | undefined, AppError>> {
-  if (Object.hasOwn(explicit, name)) return ok(explicit[name]);
-  if (directory === undefined) return ok(undefined);
-  const path = join(directory, SECRETS_SUBDIRECTORY_NAME, name);
-  const stats = await context.files.stat(path);
-  if (!stats.ok) return stats;
-  return stats.value === null ? ok(undefined) : readSecretFileToSend(context, name, path, path);
-}

@@ -18,7 +18,8 @@ import { inspectMachines } from "./inspect.ts";
 import { dryRunTaints } from "./labels.ts";
 import { planVolumeRestores } from "./restore-volumes.ts";
 import { dryRunRestore } from "./restore.ts";
-import { type ReadSecret, openSecretReader, withBackedUpSecrets } from "./secrets.ts";
+import type { ReadSecret } from "../../actions/secrets.ts";
+import { openSecretReader, withBackedUpSecrets } from "./secrets.ts";
 import { addStrandedVolumes } from "./stranded-volumes.ts";
 
 /** Changes nothing, apart from claiming the new machines and having them generate their mesh keys. */

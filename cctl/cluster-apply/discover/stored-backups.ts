@@ -14,7 +14,7 @@ import type { Known } from "../../engine/model.ts";
 import { withUnsavedNode } from "../../store/store.ts";
 import type { RenderedMachine } from "../model.ts";
 import { lintMissingSecrets } from "../plan/machine.ts";
-import { type ReadSecret, readSecrets } from "./secrets.ts";
+import { type ReadSecret, readSecrets } from "../../actions/secrets.ts";
 
 export interface ReadableBackup extends StoredBackup {
   /** Streams the encrypted file. `founder` fetches it from the bucket or from its own disk. */

@@ -32,6 +32,7 @@ export interface DryRun {
   /** The secrets that the machine lacks, and those that are at hand for it. */
   readonly missing: readonly SecretFileRef[];
   readonly secrets: SecretsByName;
+  readonly contents?: SecretsByName;
 }
 
 /** Returns undefined if only a dry run can tell. */
@@ -51,7 +52,7 @@ export function planWithoutDryRun(
 
 export function planFromDryRun(
   one: RenderedMachine,
-  { response, missing, secrets }: DryRun,
+  { response, missing, secrets, contents }: DryRun,
   request: ApplyRequest,
   endpoint: string | undefined,
 ): PlannedMachine {
@@ -78,7 +79,7 @@ export function planFromDryRun(
     );
   }
   const isUnchanged = answer.status === "unchanged" && answer.kubernetesNode === undefined;
-  return { ...one, action: isUnchanged ? "none" : action, answer, secrets, problems };
+  return { ...one, action: isUnchanged ? "none" : action, answer, secrets, contents, problems };
 }
 
 /** A machine that accepts its document needs no reset, so the same `--replace` can safely run twice. */

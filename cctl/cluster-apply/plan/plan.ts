@@ -20,6 +20,7 @@ import { lintGrowth, listGrowingControllers, takesPartInGrowth, withGrowth } fro
 import { changesOnlyNode, updateKubernetesNodes } from "./labels.ts";
 import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
 import { moveMachines, openFirewalls, rebootMovedMachines } from "./move.ts";
+import { toSecretsField } from "../../actions/secrets.ts";
 import { type InterimDocuments, planInterimDocuments } from "./pulls.ts";
 import { lintRestore, listBackedUpWorkers } from "./restore.ts";
 import { lintSpace } from "./space.ts";
@@ -203,12 +204,13 @@ function changeMachinesInService(snapshot: ClusterSnapshot): readonly ApplyPhase
 
 function changeSharedSettings(snapshot: ClusterSnapshot): ApplyPhase {
   const controllers = listStayingControllers(snapshot);
-  const nodes = toNodeChanges(snapshot, controllers.filter(changesSharedSettings), ({ text, label }) => {
+  const nodes = toNodeChanges(snapshot, controllers.filter(changesSharedSettings), ({ text, label, contents }) => {
     const blocks = extractClusterWideBlocks(text);
     if (!blocks.ok) throw new Error(`the rendered document of ${label} is invalid: ${blocks.error.message}`);
     return {
       blocks: blocks.value,
       ...toPruneFields(snapshot.request.prune),
+      ...toSecretsField(contents),
       ...(controllers.length > 1 && { coordinated: true }),
     };
   });

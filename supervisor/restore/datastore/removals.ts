@@ -2,10 +2,11 @@
  * Lists what k0s will delete from the restored data because the node's document differs from the backup's. This file is
  * pure.
  */
-import type { Document } from "../../../config/document.ts";
+import type { Document, ManifestStack } from "../../../config/document.ts";
 import { kubeletDirectoryOf } from "../../../config/kubelet-directory.ts";
 import { getValueAtPath } from "../../../config/path.ts";
 import { buildClusterConfig } from "../../../k0s/cluster-config.ts";
+import { hasUnknownContent, type SecretContents, valuesFromField } from "../../../config/secret-content.ts";
 import { parseManifestObjects, formatObjectName } from "../../../k0s/objects/batch.ts";
 import { VOLUMES_STACK, listManifestStacks } from "../../../k0s/volumes/render.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
@@ -14,6 +15,8 @@ export interface RestoreDocumentComparison {
   /** The document in the backup. It is undefined if this release cannot parse it. */
   readonly before: Document | undefined;
   readonly after: Document;
+  /** The secret content of both documents. Unknown until the backup is uploaded. */
+  readonly contents?: Readonly<Record<"before" | "after", SecretContents>>;
   /**
    * The add-ons installed in the backed-up cluster. Another controller's document may have listed more of them than
    * `before` does.
@@ -40,14 +43,17 @@ function namedAt(document: Document | undefined, ...path: readonly string[]): Re
   );
 }
 
-function addonRemovals({ before, after, addons }: RestoreDocumentComparison): readonly string[] {
+function addonRemovals({ before, after, contents, addons }: RestoreDocumentComparison): readonly string[] {
   const old = namedAt(before, "extensions", "helm", "charts");
   const wanted = namedAt(after, "extensions", "helm", "charts");
   return [...new Set([...old.keys(), ...addons])].flatMap((name) => {
     if (!wanted.has(name))
       return [`add-on ${name} and its volume claims: the add-on is not in the document, so k0s uninstalls it`];
+    const hasNewSecrets = contents?.before.get(valuesFromField(name)) !== contents?.after.get(valuesFromField(name));
     const changed = ["chartname", "version", "values"].filter(
-      (key) => !Bun.deepEquals(getValueAtPath(old.get(name), [key]), getValueAtPath(wanted.get(name), [key])),
+      (key) =>
+        (key === "values" && hasNewSecrets) ||
+        !Bun.deepEquals(getValueAtPath(old.get(name), [key]), getValueAtPath(wanted.get(name), [key])),
     );
     if (changed.length === 0) return [];
     const fields = changed.join(" and ").replace("chartname", "chart");
@@ -59,7 +65,7 @@ function addonRemovals({ before, after, addons }: RestoreDocumentComparison): re
  * Returns a stack's objects as a map from identity to display name. The identity ignores the API version, as k0s's
  * applier does.
  */
-const objectsOf = (stack: Document["manifests"][number]): ReadonlyMap<string, string> =>
+const objectsOf = (stack: ManifestStack): ReadonlyMap<string, string> =>
   new Map(
     stack.files
       .flatMap(({ content }) => parseManifestObjects(content))
@@ -69,7 +75,13 @@ const objectsOf = (stack: Document["manifests"][number]): ReadonlyMap<string, st
       ]),
   );
 
-function stackRemovals({ before, after, handedOver, strayStacks }: RestoreDocumentComparison): ResourcesLostByRestore {
+function stackRemovals({
+  before,
+  after,
+  contents,
+  handedOver,
+  strayStacks,
+}: RestoreDocumentComparison): ResourcesLostByRestore {
   // Removing the volumes block leaves an empty directory, which matters only if the backup still has the block.
   const lost = strayStacks
     .filter((name) => name !== VOLUMES_STACK || before?.volumes !== undefined)
@@ -78,10 +90,10 @@ function stackRemovals({ before, after, handedOver, strayStacks }: RestoreDocume
         `the objects of stack ${name}: its directory is still on this node, but the stack is not in the document`,
     );
   const warnings: string[] = [];
-  for (const stack of listManifestStacks(after).filter(({ name }) => name !== handedOver)) {
-    const old = listManifestStacks(before).find(({ name }) => name === stack.name);
+  for (const stack of listManifestStacks(after, contents?.after).filter(({ name }) => name !== handedOver)) {
+    const old = listManifestStacks(before, contents?.before).find(({ name }) => name === stack.name);
     const wanted = objectsOf(stack);
-    const pruned = [...(old === undefined ? [] : objectsOf(old))].flatMap(([id, name]) =>
+    const pruned = [...(old === undefined || hasUnknownContent(stack) ? [] : objectsOf(old))].flatMap(([id, name]) =>
       wanted.has(id) ? [] : [name],
     );
     if (pruned.length > 0)
