@@ -6,7 +6,7 @@ import { type AppError, fail } from "../lib/core/app-error.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import type { Document, ManifestStack } from "./document.ts";
 import { type ManifestPosition, type ParsedManifest, parseHelmValues, parseKubernetesManifest } from "./manifest.ts";
-import { findManifestProblems } from "./rules/manifests.ts";
+import { findManifestProblems } from "./manifest-problems.ts";
 import { findEncryption } from "./unfilled-secret.ts";
 
 export interface SecretContentField {

@@ -62,7 +62,7 @@ test("every field that may change in service is rendered by some part", () => {
     // The daemon reads these fields directly from the document.
     .filter((pattern) => !pattern.startsWith("api.") && pattern !== "k0s.certificateRenewal")
     // A secret is always rendered as a placeholder, whatever its value or source.
-    .filter((pattern) => !/\.(?:authPass|password|privateKey)/.test(pattern))
+    .filter((pattern) => !/\.(?:authPass|password|privateKey|valuesFrom|contentFrom)/.test(pattern))
     .filter((pattern) => {
       const path = pattern.replaceAll("[]", "").split(".");
       return examples.every((document) => Bun.deepEquals(rendered(document), rendered(without(document, path))));

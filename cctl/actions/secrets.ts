@@ -26,10 +26,6 @@ import { isUnknownBodyField } from "../client/too-old.ts";
 
 export type SecretsByName = Readonly<Record<string, string>>;
 
-/** An older node refuses the field even if it is empty. */
-export const toSecretsField = (secrets: SecretsByName = {}): { readonly secrets?: SecretsByName } =>
-  Object.keys(secrets).length === 0 ? {} : { secrets };
-
 export const secretFlagSpec: FlagSpec = {
   name: "secret",
   value: "NAME=FILE",

@@ -332,3 +332,7 @@ export const planProblem = (code: string, message: string, hint: string, ...more
 });
 
 export const problemFromError = (error: AppError): Finding => ({ severity: "error", path: "", ...flattenError(error) });
+
+/** Returns the `secrets` field of a request. An older node refuses it even if it is empty. */
+export const toSecretsField = (secrets: SecretsByName = {}): { readonly secrets?: SecretsByName } =>
+  Object.keys(secrets).length === 0 ? {} : { secrets };

@@ -11,7 +11,8 @@ import { ok } from "../../lib/core/result.ts";
 import { readUnverifiedRole } from "../../lib/pki/verify.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { listSecretContentFiles } from "../../config/secret-files.ts";
-import { readSecrets, readSuppliedSecret, type SecretsByName, toSecretsField } from "../actions/secrets.ts";
+import { findEncryption } from "../../config/unfilled-secret.ts";
+import { readSecrets, readSuppliedSecret, type SecretsByName } from "../actions/secrets.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type ClusterMember, type Known, type LiveNode, listMembers, runsControlPlane } from "../engine/model.ts";
 import { readClusterState } from "../engine/snapshot.ts";
@@ -45,8 +46,7 @@ interface ComparedMachine extends SeenMachine, LiveNode {
 
 /**
  * `statuses` has the results of the file's enrolled machines, whose identities the caller has checked. A node's dry run
- * takes seconds, so unless `isThorough` is set, only a node whose document seems to differ, or has secret content, is
- * asked for one.
+ * takes seconds, so unless `isThorough` is set, only a node whose document seems to differ is asked for one.
  */
 export async function compareClusterFile(
   context: CctlContext,
@@ -76,7 +76,7 @@ export async function compareClusterFile(
     await mapConcurrently(rendered.value, async (one) => {
       const paths = listChangedPaths(one);
       if (!isAdmin) addUnconfirmedPaths(one.result, paths);
-      else if (isThorough || paths.length > 0 || listSecretContentFiles(one.document).length > 0) {
+      else if (isThorough || paths.length > 0) {
         const contents = await readLocalContents(context, file, one);
         if (contents.ok) await addDryRun(one, paths, contents.value);
         else one.result.error = contents.error;
@@ -160,13 +160,17 @@ function addUnconfirmedPaths({ differences, notCompared }: MachineComparison, pa
     );
 }
 
+/** A file that is still encrypted, as in a Git checkout, gets a warning and is left out. */
 function readLocalContents(
   context: CctlContext,
   { path }: ClusterFileNodes,
   { document }: RenderedDocument,
 ): Promise<Known<SecretsByName>> {
   const sources = { explicit: {}, directory: path === "-" ? undefined : dirname(path) };
-  return readSecrets(listSecretContentFiles(document), (file) => readSuppliedSecret(context, sources, file));
+  return readSecrets(listSecretContentFiles(document), async (file) => {
+    const read = await readSuppliedSecret(context, sources, file);
+    return read.ok && findEncryption(read.value ?? "") !== undefined ? ok(undefined) : read;
+  });
 }
 
 async function addDryRun(
@@ -174,7 +178,9 @@ async function addDryRun(
   paths: readonly string[],
   contents: SecretsByName,
 ): Promise<void> {
-  const planned = await client.post("/v1/config?dryRun=true", { document: text, ...toSecretsField(contents) });
+  // One of several controllers plans new secret content only as part of a coordinated change.
+  const withContents = Object.keys(contents).length > 0 && { secrets: contents, coordinated: true };
+  const planned = await client.post("/v1/config?dryRun=true", { document: text, ...withContents });
   if (!planned.ok) {
     // A change that the node would refuse is a difference all the same.
     if (paths.length === 0 || findRefusal(planned.error) === undefined) result.error = planned.error;

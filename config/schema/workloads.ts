@@ -67,7 +67,7 @@ const secretFileSchema = (description: string, example: string) =>
         },
       ).meta({
         class: "safe",
-        description: "File on the node. cctl sends it from secrets/ next to the document.",
+        description: "File on the node, which is sent from secrets/ next to the document.",
         rule: "/etc/corium/secrets/NAME; at most 64 KiB",
         examples: [example],
       }),

@@ -97,11 +97,15 @@ function workloads(generator: GeneratorState): PlainMap {
           ])),
       ...maybe(generator, "namespace", () => "kube-system"),
       ...maybe(generator, "values", () => freeFormMap(generator, 3)),
+      ...maybe(generator, "valuesFrom", () => ({ file: "/etc/corium/secrets/values" })),
     };
   };
   const file = (): PlainMap => ({
     name: unique(generator, "f") + ".yaml",
-    content: pickRandom(generator.draw, MANIFESTS),
+    ...pickRandom<PlainMap>(generator.draw, [
+      ...MANIFESTS.map((content) => ({ content })),
+      { contentFrom: { file: "/etc/corium/secrets/objects" } },
+    ]),
   });
   const stack = (): PlainMap => ({ name: unique(generator, "stack"), files: [file(), ...list(generator, 2, file)] });
   return {

@@ -11,9 +11,16 @@ import { planNodeMove } from "../../actions/move-node.ts";
 import { toPruneFields } from "../../actions/prune.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
-import { type ReadSecret, readSecrets, toSecretsField } from "../../actions/secrets.ts";
+import { type ReadSecret, readSecrets } from "../../actions/secrets.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
-import { type ApplyRequest, type PlannedMachine, type RenderedMachine, isNamedIn, problemFromError } from "../model.ts";
+import {
+  type ApplyRequest,
+  type PlannedMachine,
+  type RenderedMachine,
+  isNamedIn,
+  problemFromError,
+  toSecretsField,
+} from "../model.ts";
 import { findReachableEndpoint, toGrowFields } from "../plan/grow.ts";
 import {
   type ClusterFacts,

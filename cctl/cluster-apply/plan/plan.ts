@@ -15,12 +15,12 @@ import {
   isController,
   needsFirstBoot,
   problemFromError,
+  toSecretsField,
 } from "../model.ts";
 import { lintGrowth, listGrowingControllers, takesPartInGrowth, withGrowth } from "./grow.ts";
 import { changesOnlyNode, updateKubernetesNodes } from "./labels.ts";
 import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
 import { moveMachines, openFirewalls, rebootMovedMachines } from "./move.ts";
-import { toSecretsField } from "../../actions/secrets.ts";
 import { type InterimDocuments, planInterimDocuments } from "./pulls.ts";
 import { lintRestore, listBackedUpWorkers } from "./restore.ts";
 import { lintSpace } from "./space.ts";
