@@ -1,10 +1,12 @@
 /** Decides what k0s deletes when a stack loses objects, and which of those deletions are refused. See ADR 0406. */
 import type { Removal } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
+import { resolveManifestStacks } from "../../config/secret-content.ts";
 import { listStackObjects } from "../../diff/objects.ts";
 import { type KubernetesObjectId, apiGroupOf, formatObjectName, isSameObject } from "../../k0s/objects/batch.ts";
 import { type LiveObject, type LiveObjectId, STACK_LABEL } from "../../k0s/objects/live.ts";
 
+/** The stacks of both documents must include their secret content. */
 export interface StackChange {
   readonly stack: string;
   readonly running: Document;
@@ -19,8 +21,10 @@ export interface PrunedStack {
   readonly isDropped: boolean;
 }
 
-const objectsIn = ({ manifests }: Document, stack: string): readonly KubernetesObjectId[] =>
-  manifests.filter(({ name }) => name === stack).flatMap(listStackObjects);
+const objectsIn = (document: Document, stack: string): readonly KubernetesObjectId[] =>
+  resolveManifestStacks(document)
+    .filter(({ name }) => name === stack)
+    .flatMap(listStackObjects);
 
 const groupKindOf = (object: KubernetesObjectId): string => `${apiGroupOf(object)}/${object.kind}`;
 
@@ -61,7 +65,9 @@ function findOperatorFinalizer(object: LiveObject): string | undefined {
 function isCniStack({ stack, running: { network, manifests } }: StackChange): boolean {
   if (network.cni !== "custom") return false;
   if (network.handover?.stack !== undefined) return network.handover.stack === stack;
-  const objects = manifests.filter(({ name }) => name === stack).flatMap(listStackObjects);
+  const objects = resolveManifestStacks({ manifests })
+    .filter(({ name }) => name === stack)
+    .flatMap(listStackObjects);
   return objects.some(({ whole }) => /\/etc\/cni\/net\.d|\/opt\/cni\/bin/.test(JSON.stringify(whole)));
 }
 
@@ -78,7 +84,7 @@ export function findRefusedDeletions(
 ): readonly Removal[] {
   const { stack, proposal } = change;
   const isCni = isCniStack(change);
-  const elsewhere = proposal.manifests.flatMap((other) =>
+  const elsewhere = resolveManifestStacks(proposal).flatMap((other) =>
     listStackObjects(other).map((object) => ({ object, target: other.name })),
   );
 

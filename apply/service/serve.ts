@@ -128,7 +128,14 @@ async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Prom
   if (refusal !== undefined) return refusal;
   const coordination = await checkControllerCoordination(node, { ...request, plan: basePlan });
   if ("kind" in coordination) return coordination;
-  const prunePlan = await addPruningToPlan(host, basePlan, request);
+  const { stacks } = contents.value;
+  // Without its secret content, a stack would seem to lose objects that k0s keeps.
+  const pruning = {
+    prune: request.prune,
+    running: { ...request.running, manifests: stacks.running },
+    proposal: { ...proposal, manifests: stacks.proposal },
+  };
+  const prunePlan = await addPruningToPlan(host, basePlan, pruning);
   if ("kind" in prunePlan) return prunePlan;
   const filesPlan = await addHandEditsToPlan(node, await addNextRunsToPlan(node, prunePlan, proposal), request);
   const plan = await addKubernetesNodeToPlan(node, filesPlan, { ...request, hostname: baseline.hostname });
@@ -142,7 +149,7 @@ async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Prom
     ...buildApplyResponse(plan, proposal, [
       ...request.findings,
       ...warnings,
-      ...(await lintIdlePrunes(host, plan, request)),
+      ...(await lintIdlePrunes(host, plan, pruning)),
     ]),
     ...coordination,
     ...mode.value.answer,

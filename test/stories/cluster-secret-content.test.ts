@@ -104,6 +104,16 @@ test("an invalid file and a dropped object are refused, and so is a file whose o
   expect(await apply()).toMatchObject({ status: 1, all: expect.stringContaining("cannot tell which objects") });
 });
 
+test("--prune deletes only the object that is dropped from the file", async () => {
+  const tls = renderSecret("tls", "walrus-1");
+  site.operator.put("secrets/tls", `${tls}---\n${renderSecret("old", "walrus-1")}`);
+  await apply();
+  site.operator.put("secrets/tls", tls);
+  const { status, all } = await apply("--dry-run --prune site");
+  expect([status, all]).toEqual([0, expect.stringContaining("Secret/shop/old")]);
+  expect(all).not.toContain("Secret/shop/tls");
+});
+
 test("a file that changes on one controller is reported, and is neither used nor shown", async () => {
   const { machine, state } = site.node("c1");
   machine.put(CLUSTER_CA_KEY_PATH, "key");
