@@ -243,10 +243,11 @@ function compareWithBaseline(
 /** A missing secret file is not reported, because the node already has the value it needs. */
 async function findChangedSecrets(
   host: Host,
-  { baseline, document, fingerprintKey }: RecordedNodeConfig,
+  { baseline, document, fingerprintKey, handedOver }: RecordedNodeConfig,
 ): Promise<readonly ConfigReason[]> {
   const reasons: ConfigReason[] = [];
   for (const { path, file } of document === undefined ? [] : listFileBackedSecrets(listSecretFields(document))) {
+    if (handedOver !== undefined && path.startsWith(`manifests[${handedOver}].`)) continue;
     const known = baseline.secretFingerprints[path];
     const text = known === undefined ? undefined : await host.files.readText(file, { maxBytes: MAX_BYTES });
     const now = text?.ok === true ? text.value : "";

@@ -104,4 +104,18 @@ describeRealLife("secret manifests and values", (step) => {
     const lines = [...shown, archive].flatMap((text) => text.split("\n"));
     expect(lines.filter((line) => line.includes(WORD) || line.includes(btoa(WORD)))).toEqual([]);
   });
+
+  step("come back with a restore onto a new machine that is given no secret", async (site) => {
+    const { operator } = site.lab;
+    await runCctlOrThrow(operator, ["backup", "key"]);
+    await runCctlOrThrow(operator, ["backup", "s1", "-f", "s1.tar.age"]);
+    await site.lab.destroy(site.node("s1"));
+    await site.bootAndClaim(site.file.machines);
+    await runCctlOrThrow(operator, ["restore", "s1", "s1.tar.age", "--yes"]);
+    const written = await site.node("s1").shell.must("cat /etc/k0s/k0s.yaml /var/lib/k0s/manifests/site/tls.yaml");
+    expect(written).toContain(`${WORD}-v3`);
+    expect(written).toContain(`${WORD}-m3`);
+    expect(await readValue(site, "from-values")).toBe(`pg/${WORD}-v3`);
+    expect(await site.apply("--dry-run")).not.toContain("From");
+  });
 });

@@ -1,5 +1,8 @@
 /** Follows a manifest file and add-on values from `secrets/` through `cctl cluster apply` on two controllers. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { RENDER_VERSION } from "../../apply/render-version.ts";
+import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
+import { parseDocument } from "../../config/load.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { createNodeSecretMasker } from "../../supervisor/logs/node-secrets.ts";
 import { CLUSTER_CA_KEY_PATH, readClusterSettingsDigest } from "../../supervisor/status/cluster-digest.ts";
@@ -115,11 +118,17 @@ test("--prune deletes only the object that is dropped from the file", async () =
 });
 
 test("a file that changes on one controller is reported, and is neither used nor shown", async () => {
-  const { machine, state } = site.node("c1");
+  const { machine, state, services } = site.node("c1");
   machine.put(CLUSTER_CA_KEY_PATH, "key");
   machine.put("/etc/corium/secrets/values", "login: walrus-3\n");
   site.operator.put("c1.yaml", state.baseline.get()?.document.text ?? "");
   expect((await run("apply c1 --file c1.yaml --dry-run")).all).toContain("is not applied: all controllers");
+  const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs });
+  const renderVersion = RENDER_VERSION + 1;
+  const before = machine.text("/etc/k0s/k0s.yaml");
+  await machine.systemd.stop("k0scontroller.service");
+  await rerenderIfNeeded({ host: machine, state, paths: services.paths, version: "9.0.0", parse, renderVersion });
+  expect([state.baseline.get()?.renderVersion, machine.text("/etc/k0s/k0s.yaml")]).toEqual([renderVersion, before]);
   const readDigest = () => readClusterSettingsDigest(machine, site.documentOf("c1"));
   const digest = await readDigest();
   for (const path of [MANIFEST, "/etc/k0s/k0s.yaml"])
