@@ -1,6 +1,7 @@
 /** API types for reading, applying and confirming a node's configuration. Import them through wire.ts. */
 import type { Role } from "../config/document.ts";
 import type { FieldClass } from "../config/schema/meta.ts";
+import type { KeptVolume } from "../k0s/volumes/keep/model.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { ControlPlaneAnswer } from "./cluster.ts";
 import type { FirstBootPlan } from "./first-boot.ts";
@@ -199,6 +200,8 @@ export interface ApplyAnswer {
   readonly warnings: readonly Finding[];
   readonly etag?: string;
   readonly operation?: string;
+  /** After an apply, the volumes whose claim a changed add-on no longer has. */
+  readonly keptVolumes?: readonly KeptVolume[];
   /**
    * The control plane's members, for `coordinated` and `inTurn` requests. Present only on a controller whose k0s can
    * report them.

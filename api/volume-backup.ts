@@ -1,4 +1,5 @@
 /** API types for the backups of volumes. */
+import type { KeptVolume } from "../k0s/volumes/keep/model.ts";
 
 /** A complete copy of a volume or directory. */
 export interface VolumeCopy {
@@ -80,6 +81,8 @@ export interface VolumeBackupAnswer extends VolumeBackupStatus {
   /** True while a backup, a copy or a check runs. */
   readonly isRunning: boolean;
   readonly lastCopy?: VolumeCopyOutcome;
+  /** Those of `volumes` whose claim an add-on's change has removed. Absent while Kubernetes does not respond. */
+  readonly kept?: readonly KeptVolume[];
 }
 
 /** The request body of `POST /v1/volume-backup`. */

@@ -17,14 +17,18 @@ import { findPeerByKey } from "../wireguard/peer-changes.ts";
 import { isSameChart } from "../config/chart-reference.ts";
 import { isExactChartVersion } from "../k0s/charts/model.ts";
 import { isStartupTaint } from "../k0s/labels/model.ts";
-import { describeVolumesChange } from "../k0s/volumes/plan.ts";
+import { describeDroppedClaims, describeVolumesChange } from "../k0s/volumes/plan.ts";
 import { changesWorkerProfile } from "../k0s/worker-profile/model.ts";
 import { describeVolumeBackups } from "./volume-backup-consequences.ts";
 
 const findByName = <T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined =>
   list.find((one) => one.name === name);
 
-function describeAddon(addon: Addon, before: Addon | undefined, hasNewSecrets: boolean): readonly string[] {
+function describeAddon(
+  addon: Addon,
+  before: Addon | undefined,
+  { hasNewSecrets, hasVolumes }: Readonly<Record<"hasNewSecrets" | "hasVolumes", boolean>>,
+): readonly string[] {
   const { name, chart, namespace } = addon;
   if (before === undefined) {
     const version = addon.version === undefined ? "" : ` ${addon.version}`;
@@ -33,15 +37,17 @@ function describeAddon(addon: Addon, before: Addon | undefined, hasNewSecrets: b
   if (namespace !== before.namespace || !isSameChart(before.chart, chart))
     return [`helm reinstalls ${name} (${chart}) in namespace ${namespace}; the old release is already uninstalled`];
   const upgrade = describeAddonUpgrade(addon, before, hasNewSecrets);
+  const claims = describeDroppedClaims(name, hasVolumes);
   const hasNewUrl = addon.repository?.url !== before.repository?.url;
   const hasNewAddress = addon.sha256 === undefined && chart !== before.chart;
-  if (!hasNewUrl && !hasNewAddress) return upgrade === undefined ? [] : [upgrade];
+  if (!hasNewUrl && !hasNewAddress) return upgrade === undefined ? [] : [upgrade, claims];
   // k0s does not compare addresses, but at each start it upgrades every add-on that has no exact version.
   const effect = isExactChartVersion(addon.version)
     ? `helm does not upgrade ${name} until its version or values change, so the new address is not tried yet`
     : `helm upgrades ${name} from ${chart}`;
   const caution = `add-on ${name} now comes from ${chart}; check that this is the same chart, because an upgrade deletes the objects that it lacks`;
-  return [...(hasNewAddress ? [caution] : []), upgrade ?? effect];
+  const isUpgraded = upgrade !== undefined || !isExactChartVersion(addon.version);
+  return [...(hasNewAddress ? [caution] : []), upgrade ?? effect, ...(isUpgraded ? [claims] : [])];
 }
 
 function describeAddonUpgrade(
@@ -206,8 +212,10 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
     );
   }
   const changes = (prefix: string): boolean => diff.fields.some(({ path }) => path.startsWith(prefix));
-  for (const addon of proposal.addons)
-    lines.push(...describeAddon(addon, findByName(running.addons, addon.name), changes(valuesFromField(addon.name))));
+  for (const addon of proposal.addons) {
+    const facts = { hasNewSecrets: changes(valuesFromField(addon.name)), hasVolumes: running.volumes !== undefined };
+    lines.push(...describeAddon(addon, findByName(running.addons, addon.name), facts));
+  }
   for (const { name } of running.addons) {
     if (findByName(proposal.addons, name) === undefined) {
       lines.push(

@@ -34,6 +34,7 @@ import {
   updateEtcdPeerUrl,
   waitForNewNodeAddress,
 } from "./move/complete.ts";
+import { addKeptVolumesToError, findKeptVolumesAfterApply, guardVolumesBeforeApply } from "./keep-volumes.ts";
 import { recordLabelChange, updateOwnNodeWithRetry } from "./labels/apply.ts";
 import { findOwnNode } from "./labels/own-node.ts";
 import { recoverInterruptedApplies } from "./recover.ts";
@@ -68,7 +69,13 @@ export async function runApplyOperation(
   );
   if (!run.ok) return busyApplyRefusal(run.error);
   const result = await recoverAndApply(dependencies, run.value, planned, hold);
-  const outcome = endOperation(run.value, result, planned.answer);
+  const hasHelmRun = result.status === "reconciled" || result.status === "chart-failed";
+  const kept = hasHelmRun ? await findKeptVolumesAfterApply(dependencies.host, planned) : [];
+  const outcome = endOperation(
+    run.value,
+    "error" in result ? { ...result, error: addKeptVolumesToError(result.error, kept) } : result,
+    { ...planned.answer, ...(kept.length > 0 && { keptVolumes: kept }) },
+  );
   if (planned.isRollingStep === true && result.status === "reconciled") {
     const { host, state } = dependencies;
     const message = `changed as part of a rolling cluster change: ${planned.answer.fields.map(({ path }) => path).join(", ")}`;
@@ -112,6 +119,8 @@ async function recoverAndApply(
       error: appError("changed-in-between", "another change was applied in the meantime; plan the change again"),
     };
   }
+  const guarded = await guardVolumesBeforeApply(dependencies.host, planned);
+  if (!guarded.ok) return { status: "failed", error: guarded.error };
   const ports = {
     ...createApplyPorts(dependencies, run, planned),
     ...(hold === undefined ? {} : createWaitingPorts(dependencies, run, planned, hold)),

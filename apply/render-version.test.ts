@@ -11,7 +11,7 @@ import { canonicalJson } from "../lib/core/canonical-json.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
-const PINNED = { renderVersion: 6, fingerprint: "121120e9d8abb3f6" };
+const PINNED = { renderVersion: 7, fingerprint: "e996e9afc975aa72" };
 
 interface Secrets {
   readonly authPass: string;
@@ -103,6 +103,7 @@ const documents = ({ authPass, privateKey, presharedKey, passphrase, token }: Se
   makeDocument({ role: "worker", join: { token }, wireguard: [mesh] }),
   makeDocument({
     role: "single",
+    volumes: { path: "/var/lib/volumes" },
     network: { podCIDR: "10.1.0.0/16,fd01::/108", serviceCIDR: "10.2.0.0/16,fd02::/112", cni: "kuberouter" },
   }),
 ];

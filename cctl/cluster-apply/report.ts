@@ -36,6 +36,7 @@ export async function reportRun(session: ApplySession, result: Known<ApplyResult
       cluster: cluster.name,
       ...(plan && toPlanJson(plan)),
       ...toBackupsJson(plans),
+      ...(changes.keptVolumes.length > 0 && { keptVolumes: changes.keptVolumes }),
       ...(result.ok && result.value.fields),
     });
   } else if (result.ok) context.io.out(result.value.text);

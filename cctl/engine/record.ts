@@ -1,4 +1,5 @@
 /** Keeps track of what a run has changed on which node, for its last lines. */
+import type { KeptVolume } from "../../k0s/volumes/keep/model.ts";
 import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { RunNode } from "./model.ts";
@@ -22,6 +23,8 @@ export interface ChangeRecord {
     result: Result<T, AppError>,
   ) => Result<T, AppError>;
   readonly isEmpty: () => boolean;
+  /** The volumes whose claim a changed add-on no longer has. */
+  readonly keptVolumes: KeptVolume[];
   /** Returns the changes of each node, in the order in which they were made. */
   readonly list: () => readonly { readonly node: string; readonly changes: readonly string[] }[];
   /** Returns the record as lines such as `c1: configuration applied`. By default, equal outcomes are adjacent. */
@@ -58,6 +61,7 @@ export function createChangeRecord(): ChangeRecord {
       return result;
     },
     isEmpty: () => [...nodes.values()].every(({ size }) => size === 0),
+    keptVolumes: [],
     list,
     format({ keepsOrder } = { keepsOrder: false }) {
       const entries = list().map(({ node, changes }, at) => ({ node, at, outcome: changes.join("; ") || "unchanged" }));

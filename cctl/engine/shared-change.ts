@@ -2,11 +2,13 @@
  * The phase that changes add-ons, manifests and k0s settings, which all controllers must share. It writes the files on
  * every controller, and only then restarts k0s on one at a time, the leader last. ADR 0402 gives the reasons.
  */
+import { describeKeptVolume } from "../../api/messages/kept-volumes.ts";
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { waitForApplyPendingOrDone } from "../actions/confirm.ts";
+import { formatEscapedLines } from "../output/printable.ts";
 import { sendConfirmWithProgress, sendWriteWithProgress } from "../shell/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { failuresToResult } from "./execute.ts";
@@ -67,6 +69,13 @@ export async function executeSharedChange(run: Run, phase: SharedChangePhase): P
   return restarted.ok ? saveEtags(run, phase.nodes) : restarted;
 }
 
+/** The warning is printed at once, so that a later failure of the run does not hide it. */
+function reportKeptVolumes({ context, changes }: Pick<Run, "context" | "changes">, answer: ApplyAnswer | undefined) {
+  const kept = answer?.keptVolumes ?? [];
+  changes.keptVolumes.push(...kept);
+  if (kept.length > 0) context.io.err(formatEscapedLines(kept.map((one) => `warning: ${describeKeptVolume(one)}`)));
+}
+
 /** Returns the ID of the operation that waits to restart k0s. A sole controller applies the change at once. */
 async function writeFiles(
   { context, changes, report, etags }: Run,
@@ -93,6 +102,7 @@ async function writeFiles(
   }
   const { value } = sent;
   if (value.kind === "answer" && value.answer.json.status === "unchanged") return ok(undefined);
+  if (value.kind === "answer") reportKeptVolumes({ context, changes }, value.answer.json);
   const isStaged = body.coordinated === true;
   changes.set(node, subject, isStaged ? "written, but not read by k0s; rolls back within an hour" : "applied");
   if (!isStaged) return ok(undefined);
@@ -143,6 +153,8 @@ async function restartAll(
       const confirmed = await sendConfirmWithProgress(context, client, operation, confirm);
       const unknown = "unknown; the node either finishes the change or rolls it back by itself";
       run.changes.set(node, subject, confirmed.ok ? "applied" : (NODE_STATE_BY_ERROR[confirmed.error.code] ?? unknown));
+      // Only the last controller has waited for Helm.
+      if (confirmed.ok && remaining.length === 0) reportKeptVolumes(run, confirmed.value);
       if (confirmed.ok)
         return ok(onApplied?.(node, confirmed.value ?? { ...node.plan, status: "reconciled", operation }));
       if (!Object.hasOwn(APPLIED_BUT_FAILED_MESSAGES, confirmed.error.code)) return confirmed;

@@ -1,9 +1,10 @@
 /** Formats apply plans and configuration status as text. All values come from a node, so they must be escaped. */
+import { describeKeptVolume } from "../../api/messages/kept-volumes.ts";
 import type { ApplyAnswer, ConfigStatusAnswer, FieldChange, KubernetesNodeChange } from "../../api/wire.ts";
 import { formatLabelOrTaintChange } from "../../k0s/labels/model.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { formatFirstBootPlan, isInstallMissing } from "./first-boot.ts";
-import { type Colorizer, escapeControlChars } from "./printable.ts";
+import { type Colorizer, escapeControlChars, formatEscapedLines } from "./printable.ts";
 
 /** Returns the warnings about secret files that have changed but that this apply does not pick up. */
 export const findChangedSecretWarnings = ({ warnings }: ApplyAnswer): readonly Finding[] =>
@@ -55,7 +56,8 @@ export function formatApplyResult(answer: ApplyAnswer): string {
   if (isInstallMissing(answer.firstBoot))
     return `${secretsLine}accepted, but nothing will be installed until you apply a document with an install section\n`;
   if (answer.status === "applied") return `${secretsLine}accepted: the node will bootstrap with this document\n`;
-  if (answer.status !== "unchanged") return `${secretsLine}applied: ${restarted}\n`;
+  if (answer.status !== "unchanged")
+    return `${secretsLine}applied: ${restarted}\n${formatEscapedLines((answer.keptVolumes ?? []).map(describeKeptVolume))}`;
   return secretsLine === "" ? "unchanged: nothing was written\n" : `${secretsLine}everything else is unchanged\n`;
 }
 

@@ -1,4 +1,5 @@
 /** Formats volumes and their copies as text. All values come from a node, so they must be escaped. */
+import { describeKeptVolume } from "../../api/messages/kept-volumes.ts";
 import type { BackedUpVolume, VolumeBackupAnswer, VolumeBackupStatus } from "../../api/volume-backup.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { formatTimestamp } from "./lists.ts";
@@ -22,10 +23,13 @@ function formatCells(
 export const VOLUME_TABLE_HEADERS = ["VOLUME", "LAST GOOD COPY", "SIZE", "CONSISTENCY", "LAST RUN"] as const;
 
 export const listVolumeRows = (
-  { volumes, missing = [] }: VolumeBackupStatus,
+  { volumes, missing = [], kept = [] }: VolumeBackupStatus & Pick<VolumeBackupAnswer, "kept">,
   nowMs: number,
 ): readonly (readonly string[])[] => [
-  ...volumes.map((volume) => formatCells(volume, nowMs)),
+  ...volumes.map((volume) => {
+    const isKept = kept.some(({ path }) => path === volume.path);
+    return formatCells(isKept ? { ...volume, name: `${volume.name} (kept)` } : volume, nowMs);
+  }),
   ...missing.map(({ name }) => [name, "-", "-", "-", "directory missing"]),
 ];
 
@@ -58,6 +62,7 @@ export function listVolumeNotes(status: VolumeBackupAnswer): readonly string[] {
       "these volumes are not backed up; add backup.volumes to the document",
     problem,
     ...(status.missing ?? []).map((each) => each.problem),
+    ...(status.kept ?? []).map(describeKeptVolume),
     ...failures.filter((failure) => problem?.includes(failure) !== true),
     ...volumes.map(
       ({ name, stagingProblem }) =>

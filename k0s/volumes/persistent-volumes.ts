@@ -5,6 +5,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { runK0sCommand } from "../call.ts";
 import { describeK0sFailure } from "../service/control.ts";
+import { GUARDED_PROVISIONER, PROVISIONED_BY_ANNOTATION } from "./keep/model.ts";
 import { parseVolumeDirectory } from "./model.ts";
 
 export const HOSTNAME_LABEL = "kubernetes.io/hostname";
@@ -17,6 +18,8 @@ interface NodeSelectorTerm {
 export interface PersistentVolume {
   readonly metadata: {
     readonly name: string;
+    readonly resourceVersion?: string;
+    readonly creationTimestamp?: string;
     readonly labels?: Readonly<Record<string, string>>;
     readonly annotations?: Readonly<Record<string, string>>;
   };
@@ -24,6 +27,7 @@ export interface PersistentVolume {
     readonly local?: { readonly path: string };
     /** A claim can ask the provisioner for this type with an annotation. */
     readonly hostPath?: { readonly path: string };
+    readonly capacity?: { readonly storage: string };
     readonly persistentVolumeReclaimPolicy: string;
     readonly claimRef?: { readonly namespace: string; readonly name: string; readonly uid?: string };
     readonly nodeAffinity?: { readonly required?: { readonly nodeSelectorTerms: readonly NodeSelectorTerm[] } };
@@ -66,10 +70,15 @@ export function locatePersistentVolume({ spec }: PersistentVolume): NodeVolume |
   return path === undefined || node === undefined || otherNodes.length > 0 ? undefined : { path, node };
 }
 
+const isAboutToBeDeleted = ({ metadata, spec, status }: PersistentVolume): boolean =>
+  status?.phase === "Released" &&
+  spec.persistentVolumeReclaimPolicy === "Delete" &&
+  metadata.annotations?.[PROVISIONED_BY_ANNOTATION] !== GUARDED_PROVISIONER;
+
 /** Selects the provisioner's volumes, except those that it is about to delete. */
 export const selectClusterVolumes = (volumes: readonly PersistentVolume[]): readonly NodeVolume[] =>
   volumes
-    .filter(({ spec, status }) => status?.phase !== "Released" || spec.persistentVolumeReclaimPolicy !== "Delete")
+    .filter((volume) => !isAboutToBeDeleted(volume))
     .flatMap((volume) => locatePersistentVolume(volume) ?? [])
     .filter(({ path }) => parseVolumeDirectory(path) !== undefined);
 

@@ -16,6 +16,12 @@ export function describeVolumesChange({ volumes: old }: Document, proposal: Docu
   ];
 }
 
+/** The plan cannot name the claims, because only Helm renders the chart. */
+export const describeDroppedClaims = (addon: string, hasVolumes: boolean): string =>
+  hasVolumes
+    ? `if ${addon} drops or renames a volume claim, ${VOLUMES_STORAGE_CLASS} keeps its data; another StorageClass may delete it`
+    : `if ${addon} drops or renames a volume claim, its StorageClass may delete the data`;
+
 export interface VolumesBeforeReset {
   readonly directory: string;
   readonly isOnDataDisk: boolean;

@@ -3,6 +3,7 @@ import type { Document, ManifestStack } from "../../config/document.ts";
 import { DEFAULT_VOLUME_IMAGES } from "../../config/schema/volumes.ts";
 import { formatPortableYaml } from "../yaml.ts";
 import { resolveManifestStacks, type SecretContents } from "../../config/secret-content.ts";
+import { NEW_VOLUME_POLICY } from "./keep/render.ts";
 import { PROVISIONER_NAMESPACE as NAMESPACE, VOLUMES_PROVISIONER, VOLUMES_STORAGE_CLASS } from "./model.ts";
 
 /** The name of a stack under `manifests` cannot contain an underscore, so it never collides with this one. */
@@ -156,6 +157,8 @@ const STORAGE_CLASS = {
   provisioner: VOLUMES_PROVISIONER,
   volumeBindingMode: "WaitForFirstConsumer",
   reclaimPolicy: "Delete",
+  // A claim's size is not enforced, but without this, a larger one would fail the whole upgrade of its chart.
+  allowVolumeExpansion: true,
 };
 
 /** Returns every stack that the document has k0s apply: those under `manifests`, and the one for `volumes`. */
@@ -171,6 +174,7 @@ export function listManifestStacks(
     buildHelperConfig(images.helper),
     buildDeployment(document.volumes.path, images),
     STORAGE_CLASS,
+    ...NEW_VOLUME_POLICY,
   ];
   const content = objects.map((object) => formatPortableYaml(object)).join("---\n");
   return [...stacks, { name: VOLUMES_STACK, files: [{ name: `${NAME}.yaml`, content }] }];

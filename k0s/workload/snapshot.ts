@@ -17,16 +17,26 @@ import {
 
 const PAGE = { timeoutMs: 10_000, maxBytes: 16 * 1024 * 1024 } as const;
 
+const METADATA_ONLY = { accept: "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1" };
+
+interface ListOptions {
+  readonly labelSelector?: string;
+  readonly fieldSelector?: string;
+  /** Requests only the `metadata` of each object. */
+  readonly isMetadataOnly?: true;
+}
+
 export async function listAllPages<T>(
   host: Host,
   path: string,
   summarize: (item: unknown) => T,
-  selectors: { readonly labelSelector?: string; readonly fieldSelector?: string } = {},
+  { isMetadataOnly, ...selectors }: ListOptions = {},
 ): Promise<Result<T[], AppError>> {
   const summaries: T[] = [];
+  const request = { ...PAGE, ...(isMetadataOnly && { headers: METADATA_ONLY }) };
   const first = `${path}?${new URLSearchParams({ limit: "100", ...selectors }).toString()}`;
   for (let query = ""; ;) {
-    const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, `${first}${query}`, PAGE);
+    const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, `${first}${query}`, request);
     if (response === undefined) return fail("kubernetes", `${ADMIN_KUBECONFIG_PATH} is missing or invalid`);
     if (!response.ok) return response;
     const { status, body } = response.value;

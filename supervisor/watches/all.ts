@@ -60,6 +60,7 @@ import { createRollbackNetworkWatcher } from "../upgrade/network-blame.ts";
 import { createStoppedPodWatcher } from "../pressure/stopped-pod-watch.ts";
 import { createSpaceWatcher } from "../space/watch.ts";
 import { createDiskWriteWatcher } from "../space/write-watch.ts";
+import { createKeptVolumeWatcher } from "../volumes/keep-watch.ts";
 import { createMissingVolumeWatcher } from "../volumes/missing-watch.ts";
 import { createVolumePlacementWatcher } from "../volumes/placement-watch.ts";
 import { createStageWatcher } from "../volume-backup/stage-cleanup.ts";
@@ -163,6 +164,10 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     space,
     diskWrites: createDiskWriteWatcher({ ...ports("disk-writes.json"), document: inServiceDocument }),
     missingVolumes: createMissingVolumeWatcher({ host, state, emit, document, node }),
+    keptVolumes: createKeptVolumeWatcher({
+      ...ports("kept-volumes.json"),
+      isNeeded: () => isController() && document()?.volumes !== undefined,
+    }),
     volumePlacement: createVolumePlacementWatcher({
       host,
       state,
@@ -286,6 +291,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
         ownMachineWatches.membership,
         ownMachineWatches.restore,
         ownMachineWatches.kubeconfigs,
+        ownMachineWatches.keptVolumes,
         ownMachineWatches.workerProfile,
         unlockRecord,
       ].forEach((each) => each?.wake()),

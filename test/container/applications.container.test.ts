@@ -8,6 +8,7 @@ import { NEEDS_TRAEFIK } from "../runner/needs.ts";
 import { ADDON_SOURCE_STEPS, expectOneNodeExampleAnswers } from "./applications/addons.ts";
 import * as copy from "./applications/copy.ts";
 import * as host from "./applications/host.ts";
+import { KEPT_VOLUME_STEPS } from "./applications/kept-volumes.ts";
 import * as pause from "./applications/pause.ts";
 import * as restore from "./applications/restore.ts";
 import * as shop from "./applications/shop.ts";
@@ -52,6 +53,10 @@ describeRealLife("a cluster with the standard kubelet directory", (step) => {
   step("admits only a worker that uses it too", host.expectOnlyAgreeingWorkerJoins);
   step("keeps the kubelet's data there", host.expectStandardDirectoryUsed);
   step("empties it in a reset", host.expectResetEmptiesStandardDirectory);
+});
+
+describeRealLife("an add-on whose claims change", (step) => {
+  for (const [title, run] of KEPT_VOLUME_STEPS) step(title, run);
 });
 
 describeRealLife("a single node that gets volumes in service", (step) => {

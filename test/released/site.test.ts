@@ -39,11 +39,19 @@ test.each(["c1", "w1"])("%s starts in sync, and its own document changes nothing
   await start(node);
   expect(readFiles()).toEqual(before);
   for (const unit of node.fake.unitTable.keys()) await node.fake.systemd.start(unit);
-  expect(await readConfigStatus(node, "v1.36.4+k0s.1-sim")).toEqual({ state: "in-sync", reasons: [] });
+  expect(await readConfigStatus(node)).toEqual({ state: "in-sync", reasons: [] });
   const request = { requester: { kind: "local" }, acknowledgesPatch: false, isDryRun: false } as const;
   expect(await handleApplyRequest(node.gate, { ...request, text: readDocument(node) })).toMatchObject({
     answer: { status: "unchanged" },
   });
+});
+
+test("the upgrade lets the existing StorageClass accept a larger claim", async () => {
+  const node = open("c1");
+  const readStack = () => node.fake.text("/var/lib/k0s/manifests/corium_volumes/local-path-provisioner.yaml");
+  expect(readStack()).not.toContain("allowVolumeExpansion");
+  await start(node);
+  expect(readStack()).toContain("allowVolumeExpansion: true");
 });
 
 test.each(["c1", "w1"])("%s accepts the certificate in the store", (name) => {

@@ -6,6 +6,7 @@ import { getValueAtPath } from "../../config/path.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { redactK0sConfigForSupport } from "../../supervisor/support/redact.ts";
 import { type TestChartFile, packTestChart } from "../support/chart-file.ts";
+import { serveAddonVolumes } from "../support/fake-addon-volumes.ts";
 import { startStoryNode } from "./story-node.ts";
 import {
   STORY_K0S_CONFIG_PATH,
@@ -198,4 +199,21 @@ describe("a repository's password", () => {
     await succeed(APPLY_TO_PAIR);
     expect([...PAIR.map(passwordOf), site.passwordOf("n2")]).toEqual([PASSWORD, PASSWORD, "old-pass"]);
   });
+});
+
+test("an upgrade on several controllers names a kept volume once", async () => {
+  const formatHead = (name: string): string => `${vipControllerDocument(name, PAIR)}volumes: {}\n`;
+  const addon = { name: "shop", chart: "oci://r.example.com/shop", namespace: "shop", version: "1.0.0" };
+  for (const name of PAIR) {
+    await site.claim(name);
+    site.serve(name, `${formatHead(name)}addons: [${JSON.stringify(addon)}]\n`);
+    const { cluster } = serveAddonVolumes(site.node(name).machine);
+    cluster.onRequest = () => {
+      if (!k0sConfigOf(name).includes("2.0.0") || cluster.claims.length === 0) return;
+      cluster.runHelm();
+      cluster.deleteClaims();
+    };
+  }
+  writeDocument({ ...addon, version: "2.0.0" }, formatHead("n2"));
+  expect((await succeed(APPLY_TO_PAIR)).match(/removed volume claim shop\/uploads/g)).toHaveLength(1);
 });

@@ -1,10 +1,12 @@
 /** Tests how volume backups are started and reported. test/volume-backup/ tests the unit's work, which is faked here. */
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
+import { publishKeptVolumes } from "../../k0s/volumes/keep/node-annotation.ts";
 import { ok } from "../../lib/core/result.ts";
 import { runScheduledBackup } from "../../supervisor/backup/operation.ts";
 import { takeVolumeTask, VOLUME_BACKUP_UNIT } from "../../supervisor/backup/volume-requests.ts";
 import { formatPrometheusMetrics } from "../../supervisor/server/metrics.ts";
 import { updateVolumeBackupRecord } from "../../supervisor/volume-backup/records.ts";
+import { serveAddonVolumes } from "../support/fake-addon-volumes.ts";
 import { DAY_MS, installFakeBackups } from "../support/fake-backups.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { runCctl } from "../support/run-cctl.ts";
@@ -112,4 +114,16 @@ test("says so if the document does not back up the volumes", async () => {
   const { cctl } = await startNode("role: single", "");
   expect((await cctl("volume", "list", "n1")).out).toMatch(/shop\/db +none[^]*not backed up/);
   expect((await cctl("volume", "backup", "n1")).err).toContain("add backup.volumes");
+});
+
+test("a worker lists a kept volume for as long as it has the directory", async () => {
+  const { cctl } = await startNode(WORKER);
+  serveAddonVolumes(node.machine).cluster.nodes = [{ metadata: { name: "n1" } }];
+  await publishKeptVolumes(node.machine, [
+    { ...VOLUME, volume: "pvc-1", node: "n1", addon: "shop" },
+    { name: "shop/old", path: "/var/lib/volumes/pvc-2_shop_old", volume: "pvc-2", node: "n1", addon: "shop" },
+  ]);
+  const { out } = await cctl("volume", "list", "n1");
+  expect(out).toMatch(/shop\/db \(kept\)[^]*kubectl patch pv pvc-1/);
+  expect(out).not.toContain("shop/old");
 });

@@ -1,12 +1,14 @@
 import { z } from "zod";
 
 import type { VolumeBackupBody } from "../../../api/volume-backup.ts";
+import { queryOwnKeptVolumes } from "../../../k0s/volumes/keep/node-annotation.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { formatOperationBusyMessage } from "../../../state/model.ts";
 import { isVolumeTaskRunning, requestVolumeTask } from "../../backup/volume-requests.ts";
 import { volumeDestinationLocation } from "../../volume-backup/destination.ts";
 import { readVolumeBackupRecord } from "../../volume-backup/records.ts";
+import { findKubeletIdentity } from "../../node/first-start.ts";
 import { findConflictingOperation, planVolumeTask } from "../../volume-backup/run-task.ts";
 import { createVolumeBackupStatusReader } from "../../volume-backup/status.ts";
 import { readRunningDocument } from "../controller.ts";
@@ -53,7 +55,17 @@ async function handleGetStatus({ services }: RouteContext): Promise<RouteResult<
   if (!running.ok) return refuse(503, running.error);
   const status = backups && (await createVolumeBackupStatusReader(backups)(document));
   const { lastCopy } = readVolumeBackupRecord(services.state, document && volumeDestinationLocation(document));
-  return jsonResponse(200, { volumes: [], ...status, ...(lastCopy && { lastCopy }), isRunning: running.value });
+  const { volumes = [] } = status ?? {};
+  const node = findKubeletIdentity(services.state, document?.role)?.name;
+  const published = node === undefined || volumes.length === 0 ? [] : await queryOwnKeptVolumes(services.host, node);
+  const kept = published.filter(({ path }) => volumes.some((volume) => volume.path === path));
+  return jsonResponse(200, {
+    volumes,
+    ...status,
+    ...(kept.length > 0 && { kept }),
+    ...(lastCopy && { lastCopy }),
+    isRunning: running.value,
+  });
 }
 
 async function handleStartTask({

@@ -57,6 +57,12 @@ export const BUILT_IN_RESOURCE_TYPES: readonly KubeResourceType[] = [
   ...rows("rbac.authorization.k8s.io", "v1", true, "Role RoleBinding"),
   ...rows("storage.k8s.io", "v1", false, "StorageClass:storageclasses:sc"),
   ...rows("admissionregistration.k8s.io", "v1", false, "ValidatingWebhookConfiguration MutatingWebhookConfiguration"),
+  ...rows(
+    "admissionregistration.k8s.io",
+    "v1",
+    false,
+    "ValidatingAdmissionPolicy:validatingadmissionpolicies ValidatingAdmissionPolicyBinding",
+  ),
   ...rows("apiextensions.k8s.io", "v1", false, "CustomResourceDefinition::crd"),
   ...rows("helm.k0sproject.io", "v1beta1", true, "Chart"),
   ...rows("certificates.k8s.io", "v1", false, "CertificateSigningRequest::csr"),

@@ -1,0 +1,47 @@
+/** Reads what Helm is doing with each add-on, and what it did last. Runs on a controller. */
+import type { AppError } from "../../../lib/core/app-error.ts";
+import type { Host } from "../../../lib/core/ports.ts";
+import { type Result, ok } from "../../../lib/core/result.ts";
+import { isErrorFromPause } from "../../charts/progress.ts";
+import { pollChartStates } from "../../charts/query.ts";
+import { listAllPages } from "../../workload/snapshot.ts";
+import type { AddonRelease } from "./model.ts";
+
+interface HelmRecord {
+  readonly uid: string;
+  readonly namespace: string;
+  readonly creationTimestamp: string;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+export async function readAddonReleases(host: Host): Promise<Result<readonly AddonRelease[], AppError>> {
+  const charts = await pollChartStates(host);
+  if (!charts.ok) return charts;
+  if (charts.value.size === 0) return ok([]);
+  const records = await listAllPages(host, "/api/v1/secrets", (item) => (item as { metadata: HelmRecord }).metadata, {
+    labelSelector: "owner=helm,status!=superseded",
+    isMetadataOnly: true,
+  });
+  if (!records.ok) return records;
+  const revisionOf = (record: HelmRecord | undefined): number => Number(record?.labels["version"] ?? 0);
+  return ok(
+    [...charts.value].map(([name, chart]): AddonRelease => {
+      const release = chart.released ?? chart.wanted;
+      const own = records.value
+        .filter(({ namespace, labels }) => namespace === release?.namespace && labels["name"] === release.name)
+        .toSorted((a, b) => revisionOf(b) - revisionOf(a));
+      const [newest] = own;
+      return {
+        name,
+        namespace: release?.namespace ?? "",
+        isInstalled: chart.released !== undefined && chart.leavingSinceMs === undefined,
+        isBusy: own.some(({ labels }) => labels["status"]?.startsWith("pending-")),
+        isPaused: isErrorFromPause(chart),
+        record: newest?.uid ?? "",
+        updated: chart.updated,
+        revision: revisionOf(newest),
+        modifiedMs: Number(newest?.labels["modifiedAt"]) * 1000 || Date.parse(newest?.creationTimestamp ?? "") || 0,
+      };
+    }),
+  );
+}
