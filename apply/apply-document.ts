@@ -14,6 +14,7 @@ import { readConfiguredCharts, readChartStates, waitForCharts, waitForHelmIdle }
 import type { ChartState } from "../k0s/charts/parse.ts";
 import { chartStatesBeforeChange } from "../k0s/charts/progress.ts";
 import { restartK0sAndWait, k0sServiceName } from "../k0s/service/control.ts";
+import { withResizeHint } from "../k0s/volumes/resize-hint.ts";
 import type { OperationStep } from "../api/records.ts";
 import type { RenderedFileDigests } from "../state/model.ts";
 import type { PlannedApply } from "./service/model.ts";
@@ -213,7 +214,7 @@ export async function confirmAndRecordApply(
   if (names.length > 0) {
     const wanted = { names, before: new Map(change.charts.before) };
     const released = await runStep(ports, APPLY_STEPS.charts, () => waitForCharts(ports, wanted));
-    if (!released.ok) return { status: "chart-failed", error: released.error };
+    if (!released.ok) return { status: "chart-failed", error: withResizeHint(released.error) };
   }
   const { prunes = [] } = record;
   const written = manifestStackNamesOfFiles(record.files.filter(({ after }) => after !== undefined));

@@ -1,4 +1,5 @@
 /** Pure logic that builds the status of each add-on for the node's status report. */
+import { withResizeAdvice } from "../volumes/resize-hint.ts";
 import { type ChartState, isChartDeletionStuck } from "./parse.ts";
 import { isBlockedByHelmOperation } from "./pending.ts";
 import {
@@ -56,7 +57,7 @@ export function buildAddonReports(
       ...(version === undefined ? {} : { version }),
     };
     if (refused?.name === name) return { name, state: "refused", ...installed, problem: formatChartRejection(refused) };
-    return { name, ...installed, ...stateOf(chart, configured.get(name), nowMs) };
+    return { name, ...installed, ...withResizeAdvice(stateOf(chart, configured.get(name), nowMs)) };
   });
 }
 
