@@ -39,7 +39,8 @@ export function serveAddonVolumes(host: FakeHost) {
 
     /** Adds Helm's record of a new revision, or sets the status of the newest one. */
     runHelm(status = "deployed", revision: number = cluster.records.length + 1): void {
-      const labels = { name: "shop", version: String(revision), status };
+      // Helm copies `modifiedAt` from the first record to all later ones.
+      const labels = { name: "shop", version: String(revision), status, modifiedAt: "1" };
       cluster.records[revision - 1] = {
         metadata: { uid: `r${revision}`, namespace: "shop", labels, creationTimestamp: now() },
       };

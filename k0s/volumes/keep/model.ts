@@ -40,6 +40,7 @@ export interface AddonRelease extends HelmMark {
   /** True if k0s's attempts fail before Helm touches the release. */
   readonly isPaused: boolean;
   readonly revision: number;
+  /** When the last attempt started or, if it has, ended. */
   readonly modifiedMs: number;
 }
 

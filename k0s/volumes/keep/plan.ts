@@ -91,8 +91,7 @@ function planGuard(volume: PersistentVolume, claim: VolumeClaim, facts: ClusterV
     const annotations = { ...setGuard(guard), [KEPT_ANNOTATION]: null };
     return { annotations, spec: { persistentVolumeReclaimPolicy: kept.policy } };
   }
-  const isCurrent = old === undefined ? installed.length === 0 : isSameJson(old, guard);
-  return isCurrent ? undefined : { annotations: setGuard(guard) };
+  return isSameJson(old ?? null, guard) ? undefined : { annotations: setGuard(guard) };
 }
 
 const hasRunSince = (addon: AddonRelease, mark: HelmMark | null): boolean =>
@@ -108,8 +107,7 @@ function planAfterClaim(volume: PersistentVolume, facts: ClusterVolumeFacts): Vo
     if (status?.phase !== "Bound" || spec.claimRef === undefined) return undefined;
     const claim = findClaim(volume, facts)?.metadata;
     const installed = findAddonsOfClaim(claim ?? spec.claimRef, facts).filter(({ isInstalled }) => isInstalled);
-    if (installed.length === 0) return undefined;
-    const sinceMs = Date.parse(claim?.deletionTimestamp ?? metadata.creationTimestamp ?? "");
+    const sinceMs = Date.parse(metadata.creationTimestamp ?? "");
     remover = installed.find(({ isBusy, revision, modifiedMs }) => isBusy || (revision > 1 && modifiedMs >= sinceMs));
   } else {
     if (Object.keys(guard).length === 0) return undefined;

@@ -14,6 +14,10 @@ interface HelmRecord {
   readonly labels: Readonly<Record<string, string>>;
 }
 
+/** Parses a time such as `2026-01-05 03:33:03.952707017 +0000 UTC m=+43.9`. */
+const parseGoTime = (text: string): number =>
+  Date.parse(text.replace(/^(\S+) ([\d:]+)\S* ([+-]\d\d)(\d\d) .*/, "$1T$2$3:$4"));
+
 export async function readAddonReleases(host: Host): Promise<Result<readonly AddonRelease[], AppError>> {
   const charts = await pollChartStates(host);
   if (!charts.ok) return charts;
@@ -40,7 +44,8 @@ export async function readAddonReleases(host: Host): Promise<Result<readonly Add
         record: newest?.uid ?? "",
         updated: chart.updated,
         revision: revisionOf(newest),
-        modifiedMs: Number(newest?.labels["modifiedAt"]) * 1000 || Date.parse(newest?.creationTimestamp ?? "") || 0,
+        // The label `modifiedAt` is of no use, because each record inherits it from the one before.
+        modifiedMs: Math.max(Date.parse(newest?.creationTimestamp ?? "") || 0, parseGoTime(chart.updated) || 0),
       };
     }),
   );

@@ -3,7 +3,7 @@ import { isLeftToProvisioner, mergePatch, serveAddonVolumes } from "../../../tes
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { PAUSED_CHART_PREFIX } from "../../charts/parse.ts";
 import { selectClusterVolumes } from "../persistent-volumes.ts";
-import type { KeptVolume } from "./model.ts";
+import { GUARD_ANNOTATION, type KeptVolume } from "./model.ts";
 import { reconcileVolumes } from "./reconcile.ts";
 
 const HOUR_MS = 3_600_000;
@@ -108,6 +108,18 @@ test.each([
   expect(await reconcile()).toHaveLength(count);
 });
 
+test("waits for an owned claim from the end of a long upgrade, and not from its start", async () => {
+  const { host, cluster, reconcile, patchChart } = await createCluster();
+  mergePatch(cluster.claims[0] ?? {}, { metadata: { ownerReferences: [{ kind: "StatefulSet" }] } });
+  cluster.runHelm();
+  await host.clock.sleep(HOUR_MS);
+  const updated = new Date(host.clock.nowMs()).toISOString().replace("T", " ").replace("Z", "707017 +0000 UTC m=+43.9");
+  patchChart({ status: { updated } });
+  await reconcile();
+  cluster.deleteClaims();
+  expect(await reconcile()).toHaveLength(1);
+});
+
 test("keeps a volume that an upgrade created and its rollback dropped between two polls", async () => {
   const { cluster, reconcile } = await createCluster();
   cluster.runHelm("failed");
@@ -154,6 +166,15 @@ test("does not guard an ephemeral volume, or a claim outside the add-ons", async
   ];
   await reconcile();
   expect(volumes.map(isLeftToProvisioner)).toEqual([true, true]);
+});
+
+test("lifts the admission policy from a new volume of no add-on, even if its claim is already gone", async () => {
+  const { cluster, reconcile } = await createCluster();
+  cluster.charts = [];
+  const volumes = [cluster.addClaim("notes", "2"), cluster.addClaim("scratch", "3")];
+  cluster.claims.pop();
+  await reconcile();
+  expect(volumes.map(({ metadata }) => metadata.annotations?.[GUARD_ANNOTATION])).toEqual(["{}", "{}"]);
 });
 
 test("a kept volume that is in use again is guarded, and kubectl deletes it", async () => {

@@ -7,16 +7,14 @@ import { GUARD_ANNOTATION, PROVISIONED_BY_ANNOTATION } from "./model.ts";
 
 const NAME = "corium-new-volumes";
 const API_VERSION = "admissionregistration.k8s.io/v1";
-/** The limit lets a cluster delete volumes after a rollback to a release that does not inspect them. */
-const MAX_HOLD = "30m";
+/** The limit outlasts a power failure, but lets a cluster delete volumes after a rollback to an older release. */
+const MAX_HOLD = "72h";
 
-/** The policy is evaluated once for each add-on, whose Chart is `params`. */
+/** A volume does not show who made its claim, so this covers those outside the add-ons too. */
 const IS_HELD = [
   `object.metadata.?annotations[?'${PROVISIONED_BY_ANNOTATION}'].orValue('') == '${VOLUMES_PROVISIONER}'`,
   `!('${GUARD_ANNOTATION}' in object.metadata.annotations)`,
   "oldObject.status.phase == 'Bound' && object.status.phase == 'Released'",
-  "params.?status.?namespace.orValue('') == object.spec.claimRef.namespace",
-  "params.?status.?releaseName.orValue('') != '' && !has(params.metadata.deletionTimestamp)",
   `timestamp(object.status.lastPhaseTransitionTime) - timestamp(object.metadata.creationTimestamp) < duration('${MAX_HOLD}')`,
 ].join(" && ");
 
@@ -26,9 +24,7 @@ export const NEW_VOLUME_POLICY: readonly object[] = [
     kind: "ValidatingAdmissionPolicy",
     metadata: { name: NAME },
     spec: {
-      // A cluster without Charts must still release its volumes.
       failurePolicy: "Ignore",
-      paramKind: { apiVersion: "helm.k0sproject.io/v1beta1", kind: "Chart" },
       matchConstraints: {
         resourceRules: [
           { apiGroups: [""], apiVersions: ["v1"], operations: ["UPDATE"], resources: ["persistentvolumes/status"] },
@@ -48,7 +44,6 @@ export const NEW_VOLUME_POLICY: readonly object[] = [
     metadata: { name: NAME },
     spec: {
       policyName: NAME,
-      paramRef: { namespace: "kube-system", selector: {}, parameterNotFoundAction: "Allow" },
       validationActions: ["Deny"],
     },
   },

@@ -66,7 +66,8 @@ const listVolumes = (site: LifeSite): Promise<string> => runCctlOrThrow(site.lab
 
 const expectDirectoryDeleted = (site: LifeSite, claim: string): Promise<unknown> =>
   eventually(`the directory of ${claim} to be deleted`, async () => {
-    return !(await site.node("s1").shell.must("ls /var/lib/volumes")).includes(`_shop_${claim}`);
+    const names = (await site.node("s1").shell.must("ls /var/lib/volumes")).split(/\s+/);
+    return !names.some((name) => name.endsWith(`_shop_${claim}`));
   });
 
 async function expectShopInstalled(site: LifeSite): Promise<void> {
@@ -116,15 +117,40 @@ async function expectTemplateSizeExplained(site: LifeSite): Promise<void> {
   await applyShop(site, shop);
 }
 
+/** Helm creates the claim `late` and drops it again while no daemon runs, and then the power fails. */
+async function expectUnwatchedUpgradesKeepData(site: LifeSite): Promise<void> {
+  const node = site.node("s1");
+  async function upgradeTo(claim: string): Promise<void> {
+    const { bytes } = await packTestChart("shop", renderShop({ claim, database: "db" }));
+    const chartName = `/var/lib/k0s/${claim}.tgz`;
+    await node.shell.must(`echo ${Buffer.from(bytes).toString("base64")} | base64 -d >${chartName}`);
+    const patch = JSON.stringify({ spec: { chartName, values: `claim: ${claim}` } });
+    await node.kubectl(["-n", "kube-system", "patch", "chart/k0s-addon-chart-shop", "--type=merge", "-p", patch]);
+    await eventually(`${claim} to be bound`, async () => (await kubectl(site, "get", "pvc", claim)).includes("Bound"));
+  }
+  await node.shell.must("systemctl stop corium-apid");
+  await upgradeTo("late");
+  await inWebPod(site, "echo late | tee /data/orders");
+  await upgradeTo("later");
+  await node.cut();
+  await node.start();
+  await eventually("both volumes to be kept", async () => {
+    const list = await listVolumes(site);
+    return list.includes("shop/uploads (kept)") && list.includes("shop/late (kept)");
+  });
+  await applyShop(site, { claim: "late", database: "db" });
+  expect(await inWebPod(site, "cat /data/orders")).toContain("late");
+}
+
 async function expectKubectlDeletesData(site: LifeSite): Promise<void> {
-  await kubectl(site, "delete", "deployment/web", "pvc/uploads");
-  await expectDirectoryDeleted(site, "uploads");
+  await kubectl(site, "delete", "deployment/web", "pvc/late");
+  await expectDirectoryDeleted(site, "late");
 }
 
 async function expectRemovalDeletesData(site: LifeSite): Promise<void> {
   await runCctlOrThrow(site.lab.operator, ["addon", "remove", "s1", "shop", "--yes"]);
   await expectDirectoryDeleted(site, "data-db-0");
-  expect(await listVolumes(site)).toContain("shop/files (kept)");
+  expect(await listVolumes(site)).toContain("shop/uploads (kept)");
 }
 
 export const KEPT_VOLUME_STEPS: readonly (readonly [title: string, run: (site: LifeSite) => Promise<void>])[] = [
@@ -135,6 +161,7 @@ export const KEPT_VOLUME_STEPS: readonly (readonly [title: string, run: (site: L
   ["deletes a kept volume as the hint says", expectHintDeletesVolume],
   ["keeps the old and the new volume when Helm rolls back", expectRollbackKeepsBoth],
   ["explains a larger size in a StatefulSet", expectTemplateSizeExplained],
+  ["keeps the data of upgrades that no daemon sees", expectUnwatchedUpgradesKeepData],
   ["loses the data of a claim that kubectl deletes", expectKubectlDeletesData],
   ["loses its data when it is removed, but not the kept volumes", expectRemovalDeletesData],
 ];
