@@ -143,7 +143,8 @@ async function expectUnwatchedUpgradesKeepData(site: LifeSite): Promise<void> {
 }
 
 async function expectKubectlDeletesData(site: LifeSite): Promise<void> {
-  await kubectl(site, "delete", "deployment/web", "pvc/late");
+  // Helm has forgotten the claim `later`, if the power loss interrupted the upgrade that created it.
+  await kubectl(site, "delete", "--ignore-not-found", "deployment/web", "pvc/late", "pvc/later");
   await expectDirectoryDeleted(site, "late");
 }
 
