@@ -38,7 +38,8 @@ export function serveAddonVolumes(host: FakeHost) {
     onRequest: (_path: string): void => {},
 
     /** Adds Helm's record of a new revision, or sets the status of the newest one. */
-    runHelm(status = "deployed", revision: number = cluster.records.length + 1): void {
+    runHelm(status = "deployed", given?: number): void {
+      const revision = given ?? cluster.records.length + 1;
       // Helm copies `modifiedAt` from the first record to all later ones.
       const labels = { name: "shop", version: String(revision), status, modifiedAt: "1" };
       cluster.records[revision - 1] = {

@@ -10,7 +10,7 @@ users: [{user: {client-certificate: /k.pem, client-key: /k.pem}}]
 
 /** Builds the volume of the claim `NAMESPACE/NAME`, in the default directory. */
 export function buildPersistentVolume(name: string, claim: string, node: string, phase = "Bound") {
-  const [namespace, claimName] = claim.split("/");
+  const [namespace = "", claimName = ""] = claim.split("/");
   const matchExpressions = [{ key: HOSTNAME_LABEL, operator: "In", values: [node] }];
   return {
     metadata: { name },
