@@ -41,7 +41,7 @@ export function planApplicationPhases(
     restore: toPhase(
       "restore-volumes",
       ({ rollback }) => rollback !== undefined,
-      (names) => (isRestored ? [] : [`stop the pods of ${names}`, `restore the volumes of ${names}`]),
+      (names) => (isRestored ? [] : [`stop the pods of ${names}`, `copy the volumes of ${names}, then restore them`]),
     ),
     start: toPhase("start-pods", ({ rollback }) => rollback !== undefined, describeStart),
   };

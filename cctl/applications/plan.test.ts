@@ -114,6 +114,14 @@ test("a rollback restores the copies of the version in the file, also after late
   expect(planned.text).toContain("changes since 2026-03-01T09:00:00Z are lost; the current data is copied first");
 });
 
+test("a rollback takes the newest copies of its settings, and points to those of an earlier attempt", () => {
+  const earlier = { ...UPGRADE, copies: [{ ...COPY, snapshot: "c", at: "2026-02-01T00:00:00Z" }] };
+  expect(plan({ rollsBack: true, changes: [UPGRADE, earlier] })).toMatchObject({
+    restored: ["/v/1 from aaaaaaaa11"],
+    text: expect.stringContaining("also have copies from 2026-02-01T00:00:00Z"),
+  });
+});
+
 test("a rollback is refused while the file still has the new version, or for a name that is not installed", () => {
   expect(plan({ rollsBack: true, changes: [UPGRADE], to: V3 }).refusal).toMatch(/no copies.*found: 2\.0\.0/);
   expect(plan({ rollsBack: true, from: undefined }).refusal).toContain("invalid --rollback-data 'shop'");

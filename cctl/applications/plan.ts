@@ -15,7 +15,7 @@ import {
   type ReachableVolume,
   isUnfinished,
 } from "./model.ts";
-import { selectChangeToUndo } from "./select.ts";
+import { selectChangesFrom } from "./select.ts";
 
 export const WITHOUT_COPY_HINT = "to go on without a copy, set backup.volumes.beforeChange to false and apply again";
 
@@ -128,11 +128,15 @@ function planRollback(snapshot: ApplicationSnapshot, facts: ApplicationFacts, fo
   // A second run of the same command must not discard what has been written since the first.
   if (last?.rollback?.stage === "finished" && isSameVersion(last.to, to))
     return withNote(planCopy(snapshot, facts, found), "it has already been rolled back, so no data is restored");
-  const undone = selectChangeToUndo(changes, to);
+  const [undone, earlier] = selectChangesFrom(changes, to);
   if (undone === undefined) return { problems: [noCopiesError(name, changes)] };
   const rollback = { copies: undone.copies, workloads: undone.workloads, stage: "stopping" } as const;
   const change = { from, to, copies: [], workloads: found.workloads, rollback };
-  return planRestores(snapshot, found, { change, isContinued: false });
+  const parts = planRestores(snapshot, found, { change, isContinued: false });
+  if (earlier === undefined) return parts;
+  // An earlier attempt at the upgrade may have damaged the data before its newest copies were made.
+  const caution = `these settings also have copies from ${formatEarliest(earlier.copies)}; if the data was damaged since then, restore those with \`cctl volume restore --snapshot ID --stop-pods\``;
+  return { ...parts, notes: [...(parts.notes ?? []), caution] };
 }
 
 const withNote = (parts: PlanParts, note: string): PlanParts => ({ ...parts, notes: [note, ...(parts.notes ?? [])] });

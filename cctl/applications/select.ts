@@ -19,13 +19,13 @@ export function selectSettings({ addons, manifests }: Document, wanted: string):
   return { digest: sha256Of(canonicalJson({ installed, stack })), version: addon?.version };
 }
 
-/** Selects the newest copies that were made while the application had these settings, or at least this version. */
-export function selectChangeToUndo(
+/** Selects the changes whose copies were made while the application had these settings, or at least this version. */
+export function selectChangesFrom(
   changes: readonly ApplicationChange[],
   { digest, version }: ApplicationSettings,
-): ApplicationChange | undefined {
+): readonly ApplicationChange[] {
   const copied = changes.filter(({ copies }) => copies.length > 0);
   const hasLeftVersion = ({ from, to }: ApplicationChange): boolean =>
     version !== undefined && from.version === version && to.version !== version;
-  return copied.find((change) => change.from.digest === digest || hasLeftVersion(change));
+  return copied.filter((change) => change.from.digest === digest || hasLeftVersion(change));
 }
