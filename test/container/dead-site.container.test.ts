@@ -6,11 +6,10 @@
  * own; select one with `bun test -t TITLE`.
  */
 import { expect } from "bun:test";
-import { mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { readFileSync, readdirSync, rmSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { sha256Of } from "../../lib/core/sha256.ts";
-import { getFileBesideBundle, NEEDS_POSTGRES } from "../runner/needs.ts";
+import { NEEDS_POSTGRES } from "../runner/needs.ts";
 import type { SeaweedFs } from "../s3/seaweedfs.ts";
 import { startRelay } from "../support/relay.ts";
 import { runCctlOnTerminal, runCctlOrThrow } from "./cluster-file/run.ts";
@@ -18,16 +17,25 @@ import { CLUSTER_APPLY, CLUSTER_FILE, KUBECONFIG_FILE, SITE_CONTROLLERS, SITE_WO
 import { describeRealLifeNeeding } from "./cluster-life/describe-life.ts";
 import { FIREWALL, type LifeSite } from "./cluster-life/site.ts";
 import { downloadNewestBackup, prepareBackupBlock, startBucket } from "./dead-site/bucket.ts";
-import { expectRowsKept, readCommittedRows, renderPostgresManifest } from "./dead-site/postgres.ts";
+import {
+  expectRowsKept,
+  POSTGRES_BUNDLE,
+  preparePostgresBundle,
+  readCommittedRows,
+  renderPostgresManifest,
+} from "./dead-site/postgres.ts";
 
 const SLOW_LINK_BYTES_PER_SECOND = 10e6 / 8;
-const BUNDLE = "images/postgres.tar";
 const SAFE_PLACE = ["operator-ca.key", "operator-ca.pem", "backups.key"];
 
 const describeSite = describeRealLifeNeeding([NEEDS_POSTGRES, "S3 server"]);
 let bucket: SeaweedFs;
 
 const getController = (site: LifeSite) => site.node(site.file.machines[0]?.name ?? "");
+const getDatabase = (site: LifeSite, node: string) => ({
+  controller: getController(site),
+  workload: `deployment/db-${node}`,
+});
 const listNames = (site: LifeSite): readonly string[] => site.file.machines.map(({ name }) => name);
 
 async function openSite(site: LifeSite, uploadBytesPerSecond?: number): Promise<void> {
@@ -39,10 +47,7 @@ async function openSite(site: LifeSite, uploadBytesPerSecond?: number): Promise<
     uploadBytesPerSecond,
   );
   lab.onClose(() => Promise.all([link.close(), bucket.stop()]));
-  const bundle = getFileBesideBundle("postgres-image.tar");
-  mkdirSync(join(lab.operator.directory, "images"));
-  symlinkSync(bundle, join(lab.operator.directory, BUNDLE));
-  const images = [{ name: "postgres", sha256: sha256Of(readFileSync(bundle)) }];
+  const images = [preparePostgresBundle(lab.operator)];
   const backup = await prepareBackupBlock(lab.operator, (link.address() as AddressInfo).port);
   const files = listNames(site).map((name) => ({ name: `${name}.yaml`, content: renderPostgresManifest(name) }));
   file.blocks = {
@@ -60,7 +65,7 @@ async function expectSiteRestored(
 ): Promise<void> {
   const names = listNames(site);
   const rows = await Promise.all(
-    names.map(async (name) => [name, await readCommittedRows(getController(site), name)] as const),
+    names.map(async (name) => [name, await readCommittedRows(getDatabase(site, name))] as const),
   );
   await runCctlOrThrow(site.lab.operator, ["backup", "run", "-f", CLUSTER_FILE]);
   await Promise.all(names.map((name) => site.lab.destroy(site.node(name))));
@@ -69,7 +74,7 @@ async function expectSiteRestored(
   const startedMs = performance.now();
   await restore();
   process.stdout.write(`the restore took ${Math.round((performance.now() - startedMs) / 1000)} s\n`);
-  for (const [name, committed] of rows) await expectRowsKept(getController(site), name, committed);
+  for (const [name, committed] of rows) await expectRowsKept(getDatabase(site, name), committed);
 }
 
 async function restoreWithOneCommand(site: LifeSite): Promise<void> {
@@ -95,7 +100,7 @@ async function restoreStepByStep(site: LifeSite): Promise<void> {
   const file = await downloadNewestBackup(bucket, join(operator.directory, "shop.age"));
   const { manifest } = JSON.parse(await operator.must(["backup", "check", file, "--output", "json"]));
   const [origin, others] = [manifest.hostname, listNames(site).filter((name) => name !== manifest.hostname)];
-  for (const name of listNames(site)) await runCctlOrThrow(operator, ["images", "push", name, BUNDLE]);
+  for (const name of listNames(site)) await runCctlOrThrow(operator, ["images", "push", name, POSTGRES_BUNDLE]);
   await runCctlOrThrow(operator, ["restore", origin, file, "--dry-run"]);
   await operator.cctl(["restore", origin, file, "--yes", ...(others.length === 0 ? [] : ["--timeout", "1s"])], 600_000);
   await site.apply(...(others.length === 0 ? [] : ["--replace", others.join(",")]));

@@ -9,10 +9,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { formatTestNetworkIp } from "../../sandbox/container/network.ts";
 import { readFileOrEmpty } from "../../sandbox/container/process.ts";
-import { until } from "../../sandbox/until.ts";
 import { packTestChart } from "../support/chart-file.ts";
 import { expectNothingPending } from "./cluster-file/checks.ts";
-import { type CctlRun, startCctl } from "./cluster-file/run.ts";
+import { type CctlRun, startCctl, waitDuring } from "./cluster-file/run.ts";
 import { CLUSTER_APPLY, SITE_CONTROLLERS } from "./cluster-file/site.ts";
 import { describeRealLife } from "./cluster-life/describe-life.ts";
 import type { LifeSite } from "./cluster-life/site.ts";
@@ -93,15 +92,6 @@ describeRealLife("an upgrade to a missing image", (step) => {
     await expectWebRuns(site, 4);
   });
 });
-
-/** Waits while cctl runs, and throws if it ends first. */
-async function waitDuring<T>(run: CctlRun, what: string, find: () => T | undefined): Promise<T> {
-  const hasEnded = (): boolean => run.process.exitCode !== null || run.process.signalCode !== null;
-  await until(what, async () => find() !== undefined || hasEnded(), { limitMs: 600_000, everyMs: 100 });
-  const found = find();
-  if (found === undefined) throw new Error(`cctl ended while the test waited for ${what}`);
-  return found;
-}
 
 const hasNewName = (site: LifeSite, name: string): boolean =>
   readFileOrEmpty(join(site.node(name).directory, "state/etc/k0s/k0s.yaml")).includes(NEW_NAME);

@@ -1,5 +1,6 @@
 /** Runs cctl as a process that a test can watch, answer and kill. Its output goes to the test's log as it arrives. */
 import type { TestCctlUser } from "../../../sandbox/qemu/node.ts";
+import { until } from "../../../sandbox/until.ts";
 import { isPrerequisiteMet } from "../../runner/needs.ts";
 import { NEEDS_REAL_PODS } from "../harness/workload.ts";
 
@@ -51,6 +52,15 @@ export function startCctl(
     output: transcript.read(),
   }));
   return { process: child, output: transcript.read, finished };
+}
+
+/** Waits while cctl runs, and throws if it ends first. */
+export async function waitDuring<T>(run: CctlRun, what: string, find: () => T | undefined): Promise<T> {
+  const hasEnded = (): boolean => run.process.exitCode !== null || run.process.signalCode !== null;
+  await until(what, async () => find() !== undefined || hasEnded(), { limitMs: 600_000, everyMs: 100 });
+  const found = find();
+  if (found === undefined) throw new Error(`cctl ended while the test waited for ${what}`);
+  return found;
 }
 
 /** Runs cctl to its end and returns its output. Throws if it fails. */

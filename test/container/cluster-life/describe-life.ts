@@ -9,11 +9,15 @@ import { type LifeSite, createLifeSite } from "./site.ts";
 
 /** A step whose needs are not met is skipped, so no later step may depend on it. */
 type DeclareStep = (name: string, run: (site: LifeSite) => Promise<void>, needs?: readonly string[]) => void;
+type DeclareSideStep = (name: string, run: (site: LifeSite) => Promise<void>) => void;
 
-/** Declares a group of tests with machines of its own. A step that needs pods is skipped with the simulator. */
+/**
+ * Declares a group of tests with machines of its own. A step that needs pods is skipped with the simulator. The later
+ * steps still run if a side step fails.
+ */
 export function describeLife(
   title: string,
-  declare: (step: DeclareStep, podStep: DeclareStep) => void,
+  declare: (step: DeclareStep, podStep: DeclareStep, sideStep: DeclareSideStep) => void,
   stepTimeoutMs = FIRST_BOOT_TIMEOUT_MS,
 ): void {
   describe(title, () => {
@@ -26,17 +30,19 @@ export function describeLife(
     const step: DeclareStep = (name, run, needs = []) =>
       needs.every(isPrerequisiteMet) ? next(name, () => run(site)) : testNeeding(needs, name, () => undefined);
     const podStep: DeclareStep = (name, run, needs = []) => step(name, run, [NEEDS_REAL_PODS, ...needs]);
-    declare(step, podStep);
+    declare(step, podStep, (name, run) => next(name, () => run(site), { isSideStep: true }));
   });
 }
 
 /** Returns a `describeRealLife` whose groups also have these needs. */
 export const describeRealLifeNeeding =
   (moreNeeds: readonly string[]) =>
-  (title: string, declare: (step: DeclareStep) => void): void => {
+  (title: string, declare: (step: DeclareStep, sideStep: DeclareSideStep) => void): void => {
     const needs = [NEEDS_REAL_PODS, ...moreNeeds];
-    if (needs.every(isPrerequisiteMet)) describeLife(title, declare, 3 * FIRST_BOOT_TIMEOUT_MS);
-    else describe(title, () => declare((name) => testNeeding(needs, name, () => undefined)));
+    const skip = (name: string): void => testNeeding(needs, name, () => undefined);
+    if (needs.every(isPrerequisiteMet))
+      describeLife(title, (step, _, sideStep) => declare(step, sideStep), 3 * FIRST_BOOT_TIMEOUT_MS);
+    else describe(title, () => declare(skip, skip));
   };
 
 /** Declares a group in which every step needs a real k0s. Such a step may restart each controller several times. */
