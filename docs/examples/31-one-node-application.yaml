@@ -1,5 +1,5 @@
 # This document runs an application that keeps its data on one node, behind Traefik on ports 80 and 443.
-# When it is ready, `curl http://NODE/` prints the page. ../reference/products.md says how this was tested.
+# When it is ready, `curl --user admin http://NODE/` prints the page. ../reference/products.md says how this was tested.
 role: single
 cluster:
   name: shop
@@ -7,6 +7,16 @@ cluster:
 install:
   disk: { type: nvme }
 volumes: {} # Volume claims get directories under /var/lib/volumes.
+backup:
+  enabled: true
+  recipients: # Replace this with your own key from `cctl backup key`.
+    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
+  s3:
+    endpoint: https://s3.example.net
+    bucket: shop-backups
+    accessKeyId: corium-shop
+    secretAccessKeyFrom: { file: /etc/corium/secrets/s3 }
+  volumes: { beforeChange: true } # An application's volumes are also copied before each change of it.
 addons:
   - name: traefik
     chart: traefik/traefik
@@ -20,6 +30,8 @@ addons:
 manifests:
   - name: hello # This web server adds a line to its page each time that it starts.
     files:
+      # kubectl create secret generic hello -n default --from-literal PASSWORD=… --dry-run=client -o yaml >secrets/hello
+      - { name: password.yaml, contentFrom: { file: /etc/corium/secrets/hello } }
       - name: hello.yaml
         content: |
           apiVersion: v1
@@ -41,7 +53,11 @@ manifests:
                 containers:
                   - name: hello
                     image: docker.io/library/busybox:1.37.0
-                    command: [sh, -c, "echo started at $(date +%T) >>/data/index.html && exec httpd -f -h /data"]
+                    envFrom: [{ secretRef: { name: hello } }]
+                    command: [sh, -c]
+                    args:
+                      - echo started at $(date +%T) >>/data/index.html && echo "/:admin:$PASSWORD" >/tmp/login &&
+                        exec httpd -f -h /data -c /tmp/login
                     readinessProbe: { tcpSocket: { port: 80 } }
                     volumeMounts: [{ name: data, mountPath: /data }]
           ---

@@ -1,6 +1,6 @@
 /** Add-ons on a real k0s. The list of steps and the one-node example each need an empty site. */
 import { expect } from "bun:test";
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { zstdDecompressSync } from "node:zlib";
 import { parse } from "yaml";
@@ -147,6 +147,8 @@ export const ADDON_SOURCE_STEPS: Steps = [
   ["an add-on fails after its timeout, and names the Service, the claim and the image", expectCausesNamed],
 ];
 
+const PAGE_PASSWORD = "change-me";
+
 async function waitForPage(site: LifeSite, starts: number): Promise<void> {
   const argv = [
     ...site.lab.network.enter,
@@ -154,6 +156,8 @@ async function waitForPage(site: LifeSite, starts: number): Promise<void> {
     "-s",
     "-m",
     "5",
+    "--user",
+    `admin:${PAGE_PASSWORD}`,
     "--noproxy",
     "*",
     `http://${site.node("s1").address}/`,
@@ -188,6 +192,10 @@ export async function expectOneNodeExampleAnswers(site: LifeSite): Promise<void>
     site.file.machines = [MACHINE];
     site.file.blocks = { all: { cluster, volumes, images: [image] }, controllers: { ha: undefined, manifests } };
     put(site, "traefik.tgz", chart);
+    const metadata = { name: "hello", namespace: "default" };
+    const secret = { apiVersion: "v1", kind: "Secret", metadata, stringData: { PASSWORD: PAGE_PASSWORD } };
+    mkdirSync(join(site.lab.operator.directory, "secrets"), { recursive: true });
+    put(site, "secrets/hello", JSON.stringify(secret));
     setAddon(site, { ...addons[0], repository: undefined, chart: "./traefik.tgz", sha256: sha256Of(chart) });
     await site.bootAndClaim([MACHINE]);
     await site.apply();
