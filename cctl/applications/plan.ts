@@ -78,9 +78,10 @@ const describeOtherClaims = ({ otherClaims }: ApplicationAnswer): readonly strin
 
 function describeLastCopies(snapshot: ApplicationSnapshot, { found }: ApplicationFacts, nowMs: number): string[] {
   if (!found.ok) return [`failed to find its volumes: ${formatErrorOnOneLine(found.error)}`];
-  const describe = ({ state }: LocatedVolume): string => {
+  const describe = ({ machine, state }: LocatedVolume): string => {
     if (state === undefined) return "its last copy is unknown, because its machine does not report it";
-    if (state.good === undefined) return "no copy exists";
+    if (state.good === undefined)
+      return machine?.status.volumeBackup?.schedule ? "no copy so far" : "no copy, because backup.volumes is not set";
     return `last copy ${formatShortDuration(Math.max(0, Math.round((nowMs - Date.parse(state.good.at)) / 1000)))} ago`;
   };
   const lines = found.value.volumes.map((volume) => `${formatPlace(volume)}: ${describe(locate(snapshot, volume))}`);
