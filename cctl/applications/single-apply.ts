@@ -47,7 +47,10 @@ export async function prepareCopyStep(
   if (changing === undefined) return ok(NOTHING_TO_COPY);
   const { client, plan: answer } = changing;
   if (answer.firstBoot !== undefined || listChangedApplications([answer]).length === 0) return ok(NOTHING_TO_COPY);
-  const wanted = parse(text)?.backup?.volumes?.beforeChange;
+  const given = parse(text);
+  // A node refuses to drop `volumes` while any exist.
+  if (given !== undefined && given.volumes === undefined) return ok(NOTHING_TO_COPY);
+  const wanted = given?.backup?.volumes?.beforeChange;
   const controller = await inspectNode(client);
   // A node's document may be too new for this client, which matters only if copies are asked for.
   if (!controller.ok) return wanted === true || controller.error.code !== "document" ? controller : ok(NOTHING_TO_COPY);
