@@ -109,7 +109,7 @@ export const volumeBackupSchema = z
       .meta({
         class: "host",
         description:
-          "Whether cctl copies the volumes of an add-on or a manifest stack before it changes them, so that you can go back with the data. If a copy fails, nothing changes. Default: false.",
+          "Whether an apply first copies the volumes of each add-on or manifest stack that it changes, so that you can go back with the data. If a copy fails, nothing changes. Default: false.",
         examples: [true],
       }),
     keep: integerRangeSchema(1, 10_000)

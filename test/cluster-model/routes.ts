@@ -45,6 +45,7 @@ export const ROUTES: Readonly<Record<string, (request: ModelRequest<never>) => R
   "GET /v1/ha/password": ({ machine: { secrets } }) =>
     secrets.has("vrrp") ? reply({ password: secrets.get("vrrp") }) : refuse("secret-missing", "no password"),
   "GET /v1/ca/revoked": () => reply({ revoked: [] }),
+  "GET /v1/application-changes": () => reply({ applications: [] }),
   ...KUBECONFIG_ROUTES,
   ...MAINTENANCE_ROUTES,
   ...RESTORE_ROUTES,
