@@ -1,7 +1,6 @@
 /** Makes sure that the volumes of add-ons are guarded before Helm runs, and finds those that were kept afterward. */
 import { describeKeptVolume } from "../api/messages/kept-volumes.ts";
-import { requestWithKubeconfig } from "../k0s/membership/query.ts";
-import { ADMIN_KUBECONFIG_PATH } from "../k0s/paths.ts";
+import { requestAsAdmin } from "../k0s/membership/query.ts";
 import type { KeptVolume } from "../k0s/volumes/keep/model.ts";
 import { publishKeptVolumes } from "../k0s/volumes/keep/node-annotation.ts";
 import { reconcileVolumes } from "../k0s/volumes/keep/reconcile.ts";
@@ -24,8 +23,8 @@ const mayRunHelm = ({ running, proposal, plan }: Change): boolean =>
 
 async function isClusterResponding(host: Host): Promise<boolean> {
   const request = { timeoutMs: READYZ_TIMEOUT_MS };
-  const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, "/readyz", request);
-  return response?.ok === true && response.value.status === 200;
+  const response = await requestAsAdmin(host, "/readyz", request);
+  return response.ok && response.value.status === 200;
 }
 
 /**

@@ -3,8 +3,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host, HttpRequest } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { requestWithKubeconfig } from "../membership/query.ts";
-import { ADMIN_KUBECONFIG_PATH } from "../paths.ts";
+import { requestAsAdmin } from "../membership/query.ts";
 import { decodeHelmRelease } from "./deployed.ts";
 import {
   type HookContainer,
@@ -38,8 +37,7 @@ async function call(
   path: string,
   request: Pick<HttpRequest, "headers" | "post" | "isPatch"> = {},
 ): Response<string | undefined> {
-  const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, path, { ...LIMITS, ...request });
-  if (response === undefined) return fail("kubernetes", `no credentials in ${ADMIN_KUBECONFIG_PATH}`);
+  const response = await requestAsAdmin(host, path, { ...LIMITS, ...request });
   if (!response.ok) return response;
   const { status, body } = response.value;
   if (status === 200 || status === 404) return ok(status === 200 ? new TextDecoder().decode(body) : undefined);
@@ -96,7 +94,7 @@ export async function listPendingUpgrades(host: Host): Response<PendingUpgrades>
 export async function watchPendingUpgrades(host: Host, since: PendingUpgrades, signal?: AbortSignal): Promise<boolean> {
   let isWatch = true;
   const query = `watch=true&timeoutSeconds=${WATCH_SECONDS}&resourceVersion=${since.resourceVersion}`;
-  const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, `${PENDING_PATH}&${query}`, {
+  const response = await requestAsAdmin(host, `${PENDING_PATH}&${query}`, {
     ...LIMITS,
     timeoutMs: WATCH_SECONDS * 1000 + LIMITS.timeoutMs,
     ...(signal && { signal }),
@@ -105,7 +103,7 @@ export async function watchPendingUpgrades(host: Host, since: PendingUpgrades, s
       return false;
     },
   });
-  return isWatch && !(response?.ok === true && response.value.status === 404);
+  return isWatch && !(response.ok && response.value.status === 404);
 }
 
 type RecordRef = Omit<PendingHelmOperation, "sinceMs">;

@@ -7,7 +7,7 @@ import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Host, HttpClient, HttpRequest } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { KUBELET_KUBECONFIG_PATH } from "../paths.ts";
+import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH } from "../paths.ts";
 import {
   type KubeconfigCredentials,
   type NodeMembershipStatus,
@@ -119,6 +119,11 @@ const nodePath = (node: string): string => `/api/v1/nodes/${node}`;
  */
 export const requestAsKubelet = (host: Host, path: string, timeoutMs: number): Promise<ApiResponse | undefined> =>
   requestWithKubeconfig(host, KUBELET_KUBECONFIG_PATH, path, { timeoutMs });
+
+/** Sends a request to the Kubernetes API with the admin's credentials, which only a controller has. */
+export const requestAsAdmin = async (host: Host, path: string, request: KubeconfigRequest): Promise<ApiResponse> =>
+  (await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, path, request)) ??
+  fail("kubernetes", `${ADMIN_KUBECONFIG_PATH} is missing or invalid`);
 
 /**
  * Sends a request to the Kubernetes API with a kubeconfig's credentials. Returns undefined if the kubeconfig is missing

@@ -4,8 +4,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { requestWithKubeconfig } from "../membership/query.ts";
-import { ADMIN_KUBECONFIG_PATH } from "../paths.ts";
+import { requestAsAdmin } from "../membership/query.ts";
 import {
   type ClusterWorkloadState,
   type PodControllerSummary,
@@ -36,8 +35,7 @@ export async function listAllPages<T>(
   const request = { ...PAGE, ...(isMetadataOnly && { headers: METADATA_ONLY }) };
   const first = `${path}?${new URLSearchParams({ limit: "100", ...selectors }).toString()}`;
   for (let query = ""; ;) {
-    const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, `${first}${query}`, request);
-    if (response === undefined) return fail("kubernetes", `${ADMIN_KUBECONFIG_PATH} is missing or invalid`);
+    const response = await requestAsAdmin(host, `${first}${query}`, request);
     if (!response.ok) return response;
     const { status, body } = response.value;
     const page = parseJson(new TextDecoder().decode(body));

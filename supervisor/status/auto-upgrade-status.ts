@@ -12,7 +12,7 @@ import { readBootedRelease } from "../upgrade/slots.ts";
 const NEXT_RUN_CACHE_MS = 10 * 60_000;
 
 /** Returns a function that reads the upgrade timer's next run. The status is polled often, so the time is cached. */
-export function createNextUpgradeRunReader(host: Host): (schedule: string) => Promise<string | undefined> {
+function createNextUpgradeRunReader(host: Host): (schedule: string) => Promise<string | undefined> {
   let cached: { readonly schedule: string; readonly at: string; readonly readAtMs: number } | undefined;
   return async (schedule) => {
     const nowMs = host.clock.nowMs();
@@ -25,24 +25,30 @@ export function createNextUpgradeRunReader(host: Host): (schedule: string) => Pr
 }
 
 /**
- * Reports the status of automatic upgrades, or undefined if no upgrade timer runs. During a trial boot, the choice of
- * release is still based on the release that the node would roll back to.
+ * Returns a function that reports the status of automatic upgrades, or undefined if no upgrade timer runs. During a trial
+ * boot, the choice of release is still based on the release that the node would roll back to.
  */
-export async function readAutoUpgradeStatus(
-  { host, state, boot }: { readonly host: Host; readonly state: NodeStateStore; readonly boot?: BootFacts },
-  document: Document | undefined,
-  upgrade: UpgradeAnswer | undefined,
-  readNextRun: ReturnType<typeof createNextUpgradeRunReader>,
-): Promise<AutomaticAnswer | undefined> {
-  if (document === undefined || getAutoUpgradeAction(document.upgrades) === undefined) return undefined;
-  if (state.baseline.get() === undefined) return undefined;
-  const booted = boot && (await readBootedRelease({ host, boot }));
-  const standing =
-    booted?.ok === true && upgrade !== undefined
-      ? { running: { ...booted.value.release, ...upgrade.running }, failed: upgrade.failed }
-      : undefined;
-  const status = buildAutoUpgradeStatus(state, document, { standing, nowMs: host.clock.nowMs() });
-  const { schedule } = document.upgrades;
-  const nextRunAt = await readNextRun(schedule);
-  return status && { ...status, schedule, ...(nextRunAt && { nextRunAt }) };
+export function createAutoUpgradeStatusReader({
+  host,
+  state,
+  boot,
+}: {
+  readonly host: Host;
+  readonly state: NodeStateStore;
+  readonly boot?: BootFacts;
+}): (document: Document | undefined, upgrade: UpgradeAnswer | undefined) => Promise<AutomaticAnswer | undefined> {
+  const readNextRun = createNextUpgradeRunReader(host);
+  return async (document, upgrade) => {
+    if (document === undefined || getAutoUpgradeAction(document.upgrades) === undefined) return undefined;
+    if (state.baseline.get() === undefined) return undefined;
+    const booted = boot && (await readBootedRelease({ host, boot }));
+    const standing =
+      booted?.ok === true && upgrade !== undefined
+        ? { running: { ...booted.value.release, ...upgrade.running }, failed: upgrade.failed }
+        : undefined;
+    const status = buildAutoUpgradeStatus(state, document, { standing, nowMs: host.clock.nowMs() });
+    const { schedule } = document.upgrades;
+    const nextRunAt = await readNextRun(schedule);
+    return status && { ...status, schedule, ...(nextRunAt && { nextRunAt }) };
+  };
 }

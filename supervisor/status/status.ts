@@ -19,7 +19,7 @@ import { readSetupStatus } from "./setup.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { needsAttention } from "../node/certificate-validity.ts";
 import { toCertificateStatus, readCertificateExpiries, describeCertificateExpiries } from "../node/certificates.ts";
-import { createNextUpgradeRunReader, readAutoUpgradeStatus } from "./auto-upgrade-status.ts";
+import { createAutoUpgradeStatusReader } from "./auto-upgrade-status.ts";
 import { createPendingDocumentReader } from "./pending-document.ts";
 import { readClusterSettingsDigest } from "./cluster-digest.ts";
 import { type ObservedNodeFacts, type ConfigStatus, createConfigStatusReader } from "./config-status.ts";
@@ -124,7 +124,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
   const readKnown = createCurrentDocumentReader(state);
   const readPendingDocument = createPendingDocumentReader(host, paths.stateDir, state);
   const readBackups = createBackupStatusReader(input);
-  const readNextUpgradeRun = createNextUpgradeRunReader(input.host);
+  const readAutoUpgrades = createAutoUpgradeStatusReader(input);
   const readVolumeBackups = createVolumeBackupStatusReader(input);
   const readUsage = createResourceUsageReader(host, paths);
   const readK0sVersion = createK0sVersionReader(host);
@@ -287,12 +287,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const claim = state.claim.get();
     const operation = state.operations.running();
     const upgrade = await input.upgrades?.status();
-    const automatic = await readAutoUpgradeStatus(
-      input,
-      document,
-      upgrade?.ok === true ? upgrade.value : undefined,
-      readNextUpgradeRun,
-    );
+    const automatic = await readAutoUpgrades(document, upgrade?.ok === true ? upgrade.value : undefined);
     const handover = readCniHandoverStatus(state, document);
     const usage = await pendingUsage;
     const secureBoot = await (pendingSecureBoot ??= readSecureBootStatus(host));

@@ -5,8 +5,7 @@ import { isSameJson } from "../../../lib/core/canonical-json.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
-import { requestWithKubeconfig } from "../../membership/query.ts";
-import { ADMIN_KUBECONFIG_PATH } from "../../paths.ts";
+import { requestAsAdmin } from "../../membership/query.ts";
 import { listAllPages } from "../../workload/snapshot.ts";
 import { type PersistentVolume, locatePersistentVolume } from "../persistent-volumes.ts";
 import type { KeptVolume, VolumeClaim } from "./model.ts";
@@ -33,8 +32,7 @@ const MAX_ROUNDS = 5;
 
 export async function patchObject(host: Host, path: string, patch: object): Promise<Result<void, AppError>> {
   const request = { post: JSON.stringify(patch), isPatch: true, timeoutMs: TIMEOUT_MS } as const;
-  const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, path, request);
-  if (response === undefined) return fail("kubernetes", `${ADMIN_KUBECONFIG_PATH} is missing or invalid`);
+  const response = await requestAsAdmin(host, path, request);
   if (!response.ok) return response;
   const { status, body } = response.value;
   if (status === 200) return ok(undefined);
