@@ -37,7 +37,7 @@ export async function discoverApplications(
   const listed = await query((client) => client.get("/v1/application-changes"));
   const records: Known<readonly ApplicationRecord[]> = listed.ok ? ok(listed.value.applications) : listed;
   const changed = listChangedApplications(answers).filter((name) => selectSettings(current, name) !== undefined);
-  const unfinished = records.ok ? records.value.filter(({ changes }) => isUnfinished(changes[0])) : [];
+  const unfinished = records.ok ? records.value.filter(({ changes }) => changes.some(isUnfinished)) : [];
   const applications: ApplicationFacts[] = [];
   for (const name of new Set([...request.rollBack, ...changed, ...unfinished.map((record) => record.name)])) {
     const found: Known<ApplicationAnswer> = await query((client) =>

@@ -75,6 +75,8 @@ export interface ApplicationPlan {
   /** The entry for the record, without its copies. Present if the volumes are copied and no data is restored. */
   readonly change?: ApplicationChange;
   readonly rollback?: PlannedRollback;
+  /** True if an earlier rollback has nothing left to do but to start its pods. */
+  readonly endsRollback?: boolean;
   /** True if an unfinished rollback is given up. */
   readonly abandonsRollback?: boolean;
 }

@@ -43,7 +43,11 @@ export function planApplicationPhases(
       ({ rollback }) => rollback !== undefined,
       (names) => (isRestored ? [] : [`stop the pods of ${names}`, `copy the volumes of ${names}, then restore them`]),
     ),
-    start: toPhase("start-pods", ({ rollback }) => rollback !== undefined, describeStart),
+    start: toPhase(
+      "start-pods",
+      ({ rollback, endsRollback }) => rollback !== undefined || endsRollback === true,
+      describeStart,
+    ),
   };
 }
 

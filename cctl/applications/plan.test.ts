@@ -175,6 +175,22 @@ test("an unfinished rollback refuses every other apply, unless copies are turned
   expect(plan({ changes, copiesFirst: false })).toMatchObject({ refusal: "", abandonsRollback: true });
 });
 
+test("once a rollback has applied its settings, any other change may follow and starts its pods", () => {
+  const changes = [rollbackAt("applying"), UPGRADE];
+  expect(plan({ changes })).toMatchObject({ refusal: "", endsRollback: true, change: { from: V2 } });
+  expect(plan({ changes, rollsBack: true, from: V2, to: V3 }).restored).toEqual(["/v/1 from bbbbbbbb22"]);
+  expect(plan({ changes, from: V3 }).refusal).toContain("is unfinished");
+});
+
+test("a rollback of only the values can be undone too", () => {
+  const newer = { ...V2, digest: "new values" };
+  const changes = [
+    { ...rollbackAt("finished"), from: newer },
+    { ...UPGRADE, to: newer },
+  ];
+  expect(plan({ rollsBack: true, changes, from: V2, to: newer }).restored).toEqual(["/v/1 from bbbbbbbb22"]);
+});
+
 test("only StatefulSets and unchanged Deployments start before the old version is applied", () => {
   const toWorkloads = (tag: string) => [
     { id: "StatefulSet shop/db", images: { db: tag } },

@@ -1,5 +1,5 @@
 /** Decides what happens to the data of each application: it is copied first, rolled back, or only described. */
-import type { ApplicationChange, ApplicationSettings, RecordedCopy } from "../../api/application-changes.ts";
+import type { ApplicationChange, RecordedCopy } from "../../api/application-changes.ts";
 import type { ApplicationAnswer, ApplicationVolume } from "../../api/applications.ts";
 import { formatSnapshotId } from "../../api/messages/volume-restore.ts";
 import { type AppError, appError, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
@@ -15,7 +15,7 @@ import {
   type ReachableVolume,
   isUnfinished,
 } from "./model.ts";
-import { selectChangesFrom } from "./select.ts";
+import { isSameRollback, selectChangesFrom } from "./select.ts";
 
 export const WITHOUT_COPY_HINT = "to go on without a copy, set backup.volumes.beforeChange to false and apply again";
 
@@ -31,30 +31,41 @@ export function planApplications(snapshot: ApplicationSnapshot, nowMs: number): 
 }
 
 function planOne(snapshot: ApplicationSnapshot, facts: ApplicationFacts, nowMs: number): PlanParts {
+  const { copiesFirst, rollBack } = snapshot.request;
+  const changes = listChanges(snapshot, facts.name);
+  const open = changes.find(isUnfinished);
+  if (open !== undefined && rollBack.has(facts.name) && isSameRollback(open, changes, facts.to))
+    return planChange(snapshot, facts, nowMs, open);
+  const parts = planChange(snapshot, facts, nowMs);
+  if (open === undefined) return parts;
+  // The data and the settings match again, so another change may follow, such as the fix for a hook that has failed.
+  if (open.rollback.stage === "applying" && open.to.digest === facts.from?.digest)
+    return { ...withNote(parts, "the pods that its last rollback has left stopped will start"), endsRollback: true };
+  if (copiesFirst || rollBack.size > 0) return { problems: [unfinishedError(facts.name, open)] };
+  const warning = "its unfinished rollback is GIVEN UP: its pods start, although only some data may be restored";
+  return { ...withNote(parts, warning), abandonsRollback: true };
+}
+
+function planChange(
+  snapshot: ApplicationSnapshot,
+  facts: ApplicationFacts,
+  nowMs: number,
+  continued?: PlannedRollback["change"],
+): PlanParts {
   const { request, records } = snapshot;
   const { name, found } = facts;
   const isRollingBack = request.rollBack.has(name);
-  const [last] = listChanges(snapshot, name);
-  const mayGiveUp = !request.copiesFirst && request.rollBack.size === 0;
-  if (isUnfinished(last) && !mayGiveUp && !(isRollingBack && isSameVersion(last.to, facts.to)))
-    return { problems: [unfinishedError(name, last)] };
-  if (!isRollingBack && !request.copiesFirst) {
-    const notes = facts.isChanging ? describeLastCopies(snapshot, facts, nowMs) : [];
-    if (!isUnfinished(last)) return { notes };
-    const warning = "its unfinished rollback is GIVEN UP: its pods start, although only some data may be restored";
-    return { notes: [warning, ...notes], abandonsRollback: true };
-  }
+  if (!isRollingBack && !request.copiesFirst)
+    return { notes: facts.isChanging ? describeLastCopies(snapshot, facts, nowMs) : [] };
   if (!found.ok || !records.ok) {
     const [cause] = [found, records].flatMap((result) => (result.ok ? [] : result.error));
     const hint = isRollingBack ? "fix the cause, then run the same command again" : WITHOUT_COPY_HINT;
     const problem = appError("kubernetes", `failed to find the volumes of ${name}`, { ...(cause && { cause }), hint });
     return { problems: [problem] };
   }
+  if (continued !== undefined) return planRestores(snapshot, found.value, { change: continued, isContinued: true });
   return isRollingBack ? planRollback(snapshot, facts, found.value) : planCopy(snapshot, facts, found.value);
 }
-
-const isSameVersion = (a: ApplicationSettings, b: ApplicationSettings | undefined): boolean =>
-  a.digest === b?.digest || (a.version !== undefined && a.version === b?.version);
 
 const unfinishedError = (name: string, { to }: ApplicationChange): AppError =>
   appError("busy", `the rollback of the data of ${name} is unfinished`, {
@@ -125,9 +136,8 @@ function planRollback(snapshot: ApplicationSnapshot, facts: ApplicationFacts, fo
   }
   const changes = listChanges(snapshot, name);
   const [last] = changes;
-  if (isUnfinished(last)) return planRestores(snapshot, found, { change: last, isContinued: true });
   // A second run of the same command must not discard what has been written since the first.
-  if (last?.rollback?.stage === "finished" && isSameVersion(last.to, to))
+  if (last?.rollback?.stage === "finished" && isSameRollback(last, changes, to))
     return withNote(planCopy(snapshot, facts, found), "it has already been rolled back, so no data is restored");
   const [undone, earlier] = selectChangesFrom(changes, to);
   if (undone === undefined) return { problems: [noCopiesError(name, changes)] };

@@ -81,11 +81,23 @@ function recordStage(
   stage: RecordedRollback["stage"],
   more?: Partial<ApplicationChange>,
 ): Done {
+  // An earlier rollback that still has stopped pods ends together with the newest.
+  const isEnd = stage === "finished" || stage === "abandoned";
   return updateRecord(run, name, (changes) =>
     changes.map((change, at) =>
-      at === 0 && isUnfinished(change) ? { ...change, ...more, rollback: { ...change.rollback, stage } } : change,
+      (isEnd || at === 0) && isUnfinished(change)
+        ? { ...change, ...more, rollback: { ...change.rollback, stage } }
+        : change,
     ),
   );
+}
+
+function recordPods(
+  { changes, controllers: [controller] }: Run,
+  plans: readonly ApplicationPlan[],
+  state: string,
+): void {
+  if (controller !== undefined) changes.set(controller, `pods of ${formatNames(plans)}`, state);
 }
 
 function start(run: Run, name: string, only?: readonly ApplicationWorkload[]): Done {
@@ -176,14 +188,16 @@ export async function executeRestores(run: Run, { applications, command }: Appli
       hint,
     });
   }
+  recordPods(run, plans, "partly stopped until the next `cctl cluster apply`");
   return forEach(plans, ({ name, rollback }) => start(run, name, selectEarlyWorkloads(rollback.change)));
 }
 
 export async function executeStarts(run: Run, { applications }: ApplicationPhase<"start-pods">): Done {
   const started = await start(run, formatNames(applications));
   if (!started.ok) return started;
-  const ended = await forEach(applications, ({ name, rollback }) =>
-    recordStage(run, name, rollback === undefined ? "abandoned" : "finished"),
+  recordPods(run, applications, "started");
+  const ended = await forEach(applications, ({ name, abandonsRollback }) =>
+    recordStage(run, name, abandonsRollback === true ? "abandoned" : "finished"),
   );
   const volumes = applications.filter(isRollback).flatMap((plan) => plan.volumes);
   if (!ended.ok || volumes.length === 0) return ended;

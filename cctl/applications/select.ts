@@ -2,7 +2,7 @@
 import type { ApplicationChange, ApplicationSettings } from "../../api/application-changes.ts";
 import type { ApplyAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
-import { canonicalJson } from "../../lib/core/canonical-json.ts";
+import { canonicalJson, isSameJson } from "../../lib/core/canonical-json.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
 export function listChangedApplications(plans: readonly Pick<ApplyAnswer, "fields">[]): readonly string[] {
@@ -29,3 +29,13 @@ export function selectChangesFrom(
     version !== undefined && from.version === version && to.version !== version;
   return copied.filter((change) => change.from.digest === digest || hasLeftVersion(change));
 }
+
+/** Returns true if a rollback to these settings is the one that `change` records. */
+export const isSameRollback = (
+  change: ApplicationChange,
+  changes: readonly ApplicationChange[],
+  to: ApplicationSettings | undefined,
+): boolean =>
+  change.rollback !== undefined &&
+  to !== undefined &&
+  (change.to.digest === to.digest || isSameJson(selectChangesFrom(changes, to)[0]?.copies, change.rollback.copies));

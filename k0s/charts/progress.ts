@@ -98,7 +98,7 @@ export function formatFailedUpgradeHint({ released, pause }: ChartState): string
       : "the upgrade is not retried; to try again, fix the cause and apply a change to the add-on, such as another timeout",
     `to go back without the data, put the add-on's previous settings (version ${released?.version}) into the file and apply it, but a migration may already have changed the data`,
     `to go back with the data, apply that file with \`cctl cluster apply -f FILE --rollback-data ${released?.name}\`, which restores the copies that backup.volumes.beforeChange made before the change`,
-    "without that field, restore a backup with `cctl volume restore NODE CLAIM --stop-pods`",
+    "without that field, restore each claim on its own machine with `cctl volume restore --stop-pods`",
   ].join("; ");
 }
 

@@ -45,6 +45,7 @@ function createSite() {
     /** The number of requests after which nothing responds. The last one takes effect, but its response is lost. */
     requestsLeft: Infinity,
     isBucketDown: false,
+    isHelmFailing: false,
   };
   const lastCopies = new Map<string, VolumeCopyOutcome>();
 
@@ -134,6 +135,7 @@ function createSite() {
       () => phases.copy.nodes.length > 0 && executeCopies(run, phases.copy),
       () => phases.restore.nodes.length > 0 && executeRestores(run, phases.restore),
       () => request(change),
+      () => site.isHelmFailing && fail("chart-failed", "a hook has failed"),
       () => phases.start.nodes.length > 0 && executeStarts(run, phases.start),
     ]) {
       const result = await step();
@@ -198,4 +200,14 @@ test("a failed copy changes nothing, and a rollback then starts the pods again",
   site.isBucketDown = true;
   expect(await site.apply("2.0.0", ["shop"])).toContain("no data was restored");
   expect(site).toMatchObject({ version: "3.0.0", pods: "running", data: { "/v/db": "damaged" }, changes: [{}] });
+});
+
+test("the next apply starts the pods of a rollback whose chart has failed", async () => {
+  const site = createSite();
+  await site.apply("3.0.0");
+  site.isHelmFailing = true;
+  expect([await site.apply("2.0.0", ["shop"]), site.pods]).toEqual(["a hook has failed", "some"]);
+  site.isHelmFailing = false;
+  expect([await site.apply("2.0.1"), site.pods]).toEqual(["ok", "running"]);
+  expect(site.changes.map(({ rollback }) => rollback?.stage)).toEqual([undefined, "finished", undefined]);
 });
