@@ -90,3 +90,18 @@ test("validate checks the charts and secrets next to a cluster file", async () =
   expect(out).toContain("warning: all.registries[0].passwordFrom.file: secrets/pull is still encrypted with git-crypt");
   expect(out).not.toContain("HIDDEN");
 });
+
+test.each([
+  ["a: [HIDDEN\n", "secrets/values is invalid at line"],
+  [`a: ${"HIDDEN".repeat(20_000)}\n`, "secrets/values is larger than 64 KiB"],
+])("validate refuses secret values that no node would accept (%#)", async (content, message) => {
+  mkdirSync(join(directory, "secrets"), { recursive: true });
+  writeFileSync(join(directory, "secrets/values"), content);
+  const valuesFrom = { file: "/etc/corium/secrets/values" };
+  const { status, out } = await validate({
+    role: "single",
+    addons: [{ name: "web", chart: "oci://r.example/web", version: "1.0.0", valuesFrom }],
+  });
+  expect([status, out]).toEqual([1, expect.stringContaining(message)]);
+  expect(out).not.toContain("HIDDEN");
+});

@@ -73,6 +73,10 @@ async function checkSecrets(
   for (const { name, field } of new Map(referenced.map((file) => [file.name, file])).values()) {
     const path = `${SECRETS_SUBDIRECTORY_NAME}/${name}`;
     const read = await files.read(join(directory, path), { maxBytes: MAX_SECRET_BYTES });
+    if (!read.ok && read.error.code === "EFBIG" && isSecretContentField(field)) {
+      const message = `${path} is larger than ${MAX_SECRET_BYTES / 1024} KiB`;
+      problems.push([secretFilePath(name), problem("value", message, "keep only what is secret in that file")]);
+    }
     if (!read.ok) continue;
     const text = decodeUserText(read.value);
     const content = isSecretContentField(field) ? checkSecretContent(field, path, text) : undefined;
