@@ -30,7 +30,11 @@ export function planApplicationPhases(
     return { kind, applications, command, nodes, stops: [], steps };
   }
   const describeStart = (names: string): readonly string[] => [`start the pods of ${names}`];
-  const isRestored = plans.every(({ rollback }) => (rollback?.change.rollback.stage ?? "applying") === "applying");
+  const isAt = (stage: string): boolean => plans.some(({ rollback }) => rollback?.change.rollback.stage === stage);
+  const describeRestore = (names: string): readonly string[] => [
+    ...(isAt("stopping") ? [`stop the pods of ${names}`, `copy the volumes of ${names}`] : []),
+    ...(isAt("stopping") || isAt("restoring") ? [`restore the volumes of ${names}`] : []),
+  ];
   return {
     giveUp: toPhase("start-pods", ({ abandonsRollback }) => abandonsRollback === true, describeStart),
     copy: toPhase(
@@ -38,11 +42,7 @@ export function planApplicationPhases(
       ({ change }) => change !== undefined,
       (names) => [`copy the volumes of ${names}`],
     ),
-    restore: toPhase(
-      "restore-volumes",
-      ({ rollback }) => rollback !== undefined,
-      (names) => (isRestored ? [] : [`stop the pods of ${names}`, `copy the volumes of ${names}, then restore them`]),
-    ),
+    restore: toPhase("restore-volumes", ({ rollback }) => rollback !== undefined, describeRestore),
     start: toPhase(
       "start-pods",
       ({ rollback, endsRollback }) => rollback !== undefined || endsRollback === true,

@@ -120,6 +120,8 @@ test("a rollback takes the newest copies of its settings, and points to those of
     restored: ["/v/1 from aaaaaaaa11"],
     text: expect.stringContaining("also have copies from 2026-02-01T00:00:00Z"),
   });
+  const undoneMeanwhile = [UPGRADE, rollbackAt("finished"), earlier];
+  expect(plan({ rollsBack: true, changes: undoneMeanwhile }).text).not.toContain("also have copies");
 });
 
 test("a rollback is refused while the file still has the new version, or for a name that is not installed", () => {

@@ -144,7 +144,8 @@ function planRollback(snapshot: ApplicationSnapshot, facts: ApplicationFacts, fo
   const rollback = { copies: undone.copies, workloads: undone.workloads, stage: "stopping" } as const;
   const change = { from, to, copies: [], workloads: found.workloads, rollback };
   const parts = planRestores(snapshot, found, { change, isContinued: false });
-  if (earlier === undefined) return parts;
+  const between = earlier && changes.slice(changes.indexOf(undone), changes.indexOf(earlier));
+  if (earlier === undefined || between?.some((each) => each.rollback?.stage === "finished") === true) return parts;
   // An earlier attempt at the upgrade may have damaged the data before its newest copies were made.
   const caution = `these settings also have copies from ${formatEarliest(earlier.copies)}; if the data was damaged since then, restore those with \`cctl volume restore --snapshot ID --stop-pods\``;
   return { ...parts, notes: [...(parts.notes ?? []), caution] };

@@ -1,5 +1,6 @@
 /** Formats the plan and the result of `cctl cluster apply`. Control characters in text from the nodes are escaped. */
 import type { ApplyAnswer } from "../../api/wire.ts";
+import { isSecretContentField } from "../../config/secret-content.ts";
 import { type AppError, appError } from "../../lib/core/app-error.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
@@ -208,8 +209,13 @@ function formatChanges(machines: readonly PlannedMachine[], paint: Colorizer): r
     warnings: answer.warnings.filter(({ line }) => line === undefined),
     missingSecrets: [],
   });
-  const groups = Map.groupBy(changed, ({ answer }) => formatApplyPlan(withoutPositions(answer), "", paint));
-  return [...groups].map(([text, group]) => {
+  const format = (answer: ApplyAnswer): string => formatApplyPlan(withoutPositions(answer), "", paint);
+  // All controllers get the same secret content, but each has its own fingerprint of it.
+  const withoutContent = ({ fields }: ApplyAnswer): ApplyAnswer["fields"] =>
+    fields.map((field) => (isSecretContentField(field.path) ? { ...field, old: "", new: "" } : field));
+  const groups = Map.groupBy(changed, ({ answer }) => format({ ...answer, fields: withoutContent(answer) }));
+  return [...groups.values()].map((group) => {
+    const text = group[0] === undefined ? "" : format(group[0].answer);
     const secrets = [...new Set(group.flatMap((one) => Object.keys(one.secrets)))].join(", ");
     return [
       `${paint(formatNamesAndAddresses(group), "bold")}: ${group[0]?.action}`,

@@ -64,7 +64,7 @@ test("a changed file is planned without its content, applied everywhere, and its
   expect((await run("diff -f cluster.yaml")).status).toBe(0);
   putSecrets(2);
   const { all: plan } = await apply("--dry-run");
-  expect(plan).toContain("helm upgrades web");
+  expect(plan.match(/helm upgrades web/g)).toHaveLength(1);
   expect(plan).toContain("k0s applies the manifests of site");
   for (const text of [plan, (await run("diff -f cluster.yaml")).all]) {
     expect(text).toContain("addons[web].valuesFrom");
