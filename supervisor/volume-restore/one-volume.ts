@@ -85,7 +85,7 @@ async function findTarget(ports: Ports, document: Document, wanted: string): Pro
     `${wanted} is neither a claim with a directory on this node nor in backup.volumes.directories`,
     {
       details: [...own.value, ...missing].map(({ name }) => `found: ${name}`),
-      hint: "create a deleted claim again and run its pod once; if only the directory is lost, pass the PersistentVolume's path",
+      hint: "if the claim is on another machine, name that one; create a deleted claim again and run its pod once; if only the directory is lost, pass the PersistentVolume's path",
     },
   );
 }
