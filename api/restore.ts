@@ -1,5 +1,6 @@
 /** API types for restoring a backup. */
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
+import type { RestoreConflict } from "./restore-conflict.ts";
 import type { VolumeKeysBody, VolumeRestoreScope } from "./volume-restore.ts";
 import type { K0sChange } from "../lib/bundle/k0s-change.ts";
 
@@ -62,6 +63,8 @@ export interface RestoreAnswer {
   readonly k0s?: K0sChange;
   readonly lost: readonly string[];
   readonly kept: readonly string[];
+  /** Where the backup disagrees with the document or with a disk. Absent if it does not. */
+  readonly conflicts?: readonly RestoreConflict[];
   readonly warnings: readonly string[];
   /**
    * The other controllers from before the restore, which must be powered off or reset first. A dry run reports which of
@@ -122,7 +125,7 @@ export interface PrepareRestoreBody {
   };
 }
 
-export type PrepareRestoreAnswer = Pick<RestoreAnswer, "k0s" | "lost" | "warnings" | "former">;
+export type PrepareRestoreAnswer = Pick<RestoreAnswer, "k0s" | "lost" | "conflicts" | "warnings" | "former">;
 
 /** The backup that a first boot waits for, or has restored. */
 export interface AwaitedRestore {

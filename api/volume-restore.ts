@@ -1,4 +1,5 @@
 /** API types for restoring the data of volumes and named directories. */
+import type { RestoreConflict } from "./restore-conflict.ts";
 
 /**
  * `all` stops at a repository or a copy that cannot be read. `readable` skips it and takes the next older copy. `none`
@@ -82,6 +83,8 @@ export interface VolumeRestorePlan {
   /** If this is not empty, there is no plan yet: repeat the request with the passwords of these repositories. */
   readonly locked: readonly LockedRepository[];
   readonly items: readonly VolumeRestoreItem[];
+  /** The volumes whose sources disagree. Absent if there are none. */
+  readonly conflicts?: readonly RestoreConflict[];
   readonly warnings: readonly string[];
 }
 
@@ -103,7 +106,7 @@ export interface VolumeSnapshotsBody {
   readonly passwords: RepositoryPasswords;
 }
 
-export interface VolumeSnapshotsAnswer extends Omit<VolumeRestorePlan, "items"> {
+export interface VolumeSnapshotsAnswer extends Pick<VolumeRestorePlan, "locked" | "warnings"> {
   /** The good copies that this node and its predecessors have made, newest first. */
   readonly snapshots: readonly VolumeSnapshot[];
   /** The repositories of other clusters with this name. They are listed too if the request has their passwords. */

@@ -6,6 +6,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { PRUNE_FLAG, readPruneFlag } from "../actions/prune.ts";
+import { PREFER_FLAG, readPreferFlag } from "../cli/prefer-flag.ts";
 import { formatCommand } from "../cli/suggested-command.ts";
 import { readParallelFlag } from "../engine/parallel.ts";
 import { DEFAULT_ROLLOUT_TIME_LIMIT } from "../engine/model.ts";
@@ -23,6 +24,7 @@ export const REQUEST_FLAGS: readonly FlagSpec[] = [
   { name: "restore", help: "Restore the cluster from its newest good backup, onto blank machines" },
   { name: "backup", value: "BACKUP", help: "Restore this file, or the backup of this name at the destination" },
   nameFlag("powered-off", "With --restore and --yes, confirm that this old controller is off"),
+  PREFER_FLAG,
   nameFlag("rollback-data", "Also restore this add-on's or stack's volumes from before its change"),
   { name: "grow", help: "Back up a cluster with one controller, then give it the file's virtual IP" },
   { name: "kubernetes", help: "Allow the next Kubernetes minor version in a restore or a join" },
@@ -50,6 +52,8 @@ export function readApplyRequest(
   if (!parallel.ok) return parallel;
   const prune = readPruneFlag(args);
   if (!prune.ok) return prune;
+  const prefer = readPreferFlag(args);
+  if (!prefer.ok) return prefer;
   const names = checkNames(args, cluster);
   if (!names.ok) return names;
   const stray = ["backup", "powered-off", VERSION_SKEW_FLAG.name].find(
@@ -80,6 +84,7 @@ export function readApplyRequest(
     confirmWithin,
     acknowledgesPatch: flags.has("own-patch"),
     k0sConsent: readK0sConsent(args),
+    prefer: prefer.value,
     restore: flags.has("restore") ? { backup: flags.get("backup"), poweredOff } : undefined,
   });
 }

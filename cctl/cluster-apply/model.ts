@@ -1,6 +1,7 @@
 /** The types that `cctl cluster apply` passes from one stage to the next. */
 import type { AddStorageAnswer } from "../../api/arrays.ts";
 import type { StoredBackup } from "../../api/backup.ts";
+import type { RestorePreferences } from "../../api/restore-conflict.ts";
 import type { PrepareRestoreAnswer } from "../../api/restore.ts";
 import type { PrepareVolumeRestoreBody, VolumeRestorePlan } from "../../api/volume-restore.ts";
 import type { ApplyAnswer, KubernetesNodeChange, ResetAnswer, ResetBody } from "../../api/wire.ts";
@@ -46,6 +47,7 @@ export interface ApplyRequest {
   readonly confirmWithin: string;
   readonly acknowledgesPatch: boolean;
   readonly k0sConsent?: K0sConsent | undefined;
+  readonly prefer?: RestorePreferences;
   /** Present with `--restore`. */
   readonly restore?: RestoreRequest | undefined;
 }

@@ -17,6 +17,7 @@ import { type HubPeer, formatHubPeers } from "../output/hub-peers.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 import { findLastingWarnings, formatApplyPlan } from "../output/plan.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
+import { formatRestoreComparison } from "../output/restore-comparison.ts";
 import { formatStrandedVolumes } from "../output/stranded-volumes.ts";
 import { listVolumeRestoreLines } from "../output/volume-restore.ts";
 import {
@@ -29,6 +30,7 @@ import {
   listUnlistedMembers,
   needsFirstBoot,
 } from "./model.ts";
+import { listMachineConflicts } from "./plan/conflicts.ts";
 import { describeUnreachableVolumes } from "./plan/departure-volumes.ts";
 import { listStayingControllers } from "./plan/lint.ts";
 import { canDrain } from "./plan/plan.ts";
@@ -175,10 +177,10 @@ function formatMachine(one: PlannedMachine, plan: ClusterPlan, paint: Colorizer)
     `${paint(machine.name, "bold")} (${escapeControlChars(pin.address)}), ${machine.role}: ${goal}`,
     ...indent(details.map((line) => escapeControlChars(line))),
     ...indent(answer?.firstBoot === undefined ? [] : formatFirstBootPlan(answer.firstBoot, paint)),
-    ...formatPlanSection(
-      "volume data",
-      one.volumeRestore ? listVolumeRestoreLines(one.volumeRestore.plan, machine.name) : [],
-    ),
+    ...formatRestoreComparison({
+      volumes: one.volumeRestore && listVolumeRestoreLines(one.volumeRestore.plan, machine.name),
+      conflicts: listMachineConflicts(plan, one),
+    }),
     ...indent(toLines(one.problems).map((line) => paint(line, "red"))),
   ];
 }

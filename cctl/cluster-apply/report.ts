@@ -13,6 +13,7 @@ import { printJsonOrYaml } from "../shell/print-response.ts";
 import { withUnsavedNode } from "../store/store.ts";
 import { type ClusterPlan, type PlannedMachine, isNamedIn, listSkippedMachines, listUnlistedMembers } from "./model.ts";
 import { describeTrust, isPlanRefused, listApplications, listDroppedPeers, listSteps, toLines } from "./output.ts";
+import { listConflicts } from "./plan/conflicts.ts";
 import { toRestoreJson } from "./restore-output.ts";
 import type { ApplySession } from "./session.ts";
 
@@ -92,8 +93,11 @@ function toMachineJson(one: PlannedMachine): object {
 }
 
 /** Only the first plan of a run speaks of backups. */
-function toBackupsJson([first]: readonly ClusterPlan[]): object {
+function toBackupsJson(plans: readonly ClusterPlan[]): object {
+  const [first] = plans;
+  const conflicts = [...new Map(plans.flatMap(listConflicts).map((each) => [each.subject, each])).values()];
   return {
+    ...(conflicts.length > 0 && { conflicts }),
     ...(first?.restore && { restore: toRestoreJson(first, first.restore) }),
     ...(first?.unusedBackup && { unusedBackup: first.unusedBackup.name }),
   };

@@ -7,6 +7,7 @@ import type { ChangeRecord } from "../engine/record.ts";
 import { formatK0sChange } from "../output/k0s-change.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 import { escapeControlChars } from "../output/printable.ts";
+import { formatRestoreComparison } from "../output/restore-comparison.ts";
 import { type ClusterPlan, type PlannedRestore, isNamedIn } from "./model.ts";
 import { listBackedUpWorkers } from "./plan/restore.ts";
 
@@ -26,10 +27,9 @@ export function formatRestore(plan: ClusterPlan): readonly string[] {
       "  its checksums are correct; they do not prove who wrote it, so check the node and the time",
     ].map((line) => escapeControlChars(line)),
     ...formatK0sChange(preview.ok ? preview.value.k0s : undefined, "  "),
-    ...formatPlanSection("lost", [
-      `every change to the cluster's objects since ${at}`,
-      ...(preview.ok ? preview.value.lost : []),
-    ]),
+    ...formatRestoreComparison({
+      lost: [`every change to the cluster's objects since ${at}`, ...(preview.ok ? preview.value.lost : [])],
+    }),
     ...formatPlanSection("old controllers that must be powered off", toCheck),
     ...formatWarnings(listRestoreWarnings(plan, restore)),
   ];

@@ -356,6 +356,7 @@ export type ListedCode =
   | "rehearsal"
   | "reset-intent"
   | "resetting"
+  | "restore-conflict"
   | "restore-unfit"
   | "revision"
   | "revoked"

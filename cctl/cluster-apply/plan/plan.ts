@@ -17,6 +17,7 @@ import {
   problemFromError,
   toSecretsField,
 } from "../model.ts";
+import { lintConflicts } from "./conflicts.ts";
 import { lintGrowth, listGrowingControllers, takesPartInGrowth, withGrowth } from "./grow.ts";
 import { changesOnlyNode, updateKubernetesNodes } from "./labels.ts";
 import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
@@ -63,7 +64,7 @@ export function planCluster(found: ClusterSnapshot): ClusterPlan {
     ...snapshot.problems,
     // A plan that resets or moves machines leaves the applications to the next one.
     ...(nextPlan === "move" || nextPlan === "reset" ? [] : listApplicationProblems(snapshot)),
-    ...[lintCluster, lintGrowth, lintRestore, lintSpace].flatMap((lint) => lint(snapshot)),
+    ...[lintCluster, lintGrowth, lintRestore, lintConflicts, lintSpace].flatMap((lint) => lint(snapshot)),
   ];
   const planOf = (...phases: readonly ApplyPhase[]): ClusterPlan => ({
     ...snapshot,

@@ -2,6 +2,8 @@
  * Implements `cctl restore`. It decrypts a backup locally, shows what will be lost, prompts, and follows the restore
  * until the workload runs.
  */
+import { requireChoices } from "../../../api/messages/restore-conflict.ts";
+import { type RestorePreferences, resolveConflict } from "../../../api/restore-conflict.ts";
 import type { RestoreAnswer, RestoreBody } from "../../../api/restore.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
@@ -22,6 +24,7 @@ import { isUnknownBodyField } from "../../client/too-old.ts";
 import { uploadBackup, verifyAndDecrypt } from "./upload.ts";
 import { parseWorkloadTimeout, waitForWorkload, WORKLOAD_TIMEOUT_FLAG } from "./wait.ts";
 import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
+import { PREFER_FLAG, readPreferFlag } from "../../cli/prefer-flag.ts";
 import { VOLUME_DATA_FLAG, readVolumeDataFlags, unlockVolumesDuring } from "../../actions/volume-restore.ts";
 import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
 import {
@@ -47,6 +50,7 @@ export const restoreCommand: CctlCommand = {
     { name: "config", value: "FILE", help: "Use this document instead of the backup's (unconfigured machines only)" },
     BACKUP_KEY_FLAG,
     VOLUME_DATA_FLAG,
+    PREFER_FLAG,
     WORKLOAD_TIMEOUT_FLAG,
     { name: "rehearse", help: "Restore an isolated copy on a spare machine, without affecting the original" },
     { name: "kubernetes", help: "Allow a restore onto the next minor version of Kubernetes" },
@@ -63,6 +67,8 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
   if (!timeoutMs.ok) return timeoutMs;
   const volumeData = readVolumeDataFlags(flags);
   if (!volumeData.ok) return volumeData;
+  const prefer = readPreferFlag(args);
+  if (!prefer.ok) return prefer;
   const plaintext = await verifyAndDecrypt(context, file, volumeData.value.readKey);
   if (!plaintext.ok) return plaintext;
   const config = flags.get("config");
@@ -80,7 +86,15 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
       ...(rehearse && { rehearse }),
     };
     const consent = toK0sConsentHeader(readK0sConsent(args));
-    const session = { context, client, node, consent, volumeData: volumeData.value, timeoutMs: timeoutMs.value };
+    const session = {
+      context,
+      client,
+      node,
+      consent,
+      volumeData: volumeData.value,
+      timeoutMs: timeoutMs.value,
+      prefer: prefer.value,
+    };
     const earlier = await findRestoreToContinue(client, body);
     if (earlier === undefined) return planRestore(session, file, body, flags.has("dry-run"));
     context.io.err(`${client.label} already has this backup; the command continues that restore\n`);
@@ -94,6 +108,7 @@ interface RestoreSession extends VolumeDataSession {
   /** The node as the operator named it. */
   readonly node: string;
   readonly timeoutMs: number | undefined;
+  readonly prefer: RestorePreferences;
   /** The headers that allow another Kubernetes version than the backup's. */
   readonly consent: Readonly<Record<string, string>>;
 }
@@ -119,10 +134,15 @@ async function planRestore(
   }
   const withData = planned.ok ? await planVolumeData(session, body, planned.value.json) : planned;
   if (!withData.ok) return fail(withData.error.code, `cannot restore ${file}`, { cause: withData.error });
-  const { plan, volumeData } = withData.value;
+  const { volumeData } = withData.value;
+  const conflicts = [withData.value.plan, volumeData]
+    .flatMap((part) => part?.conflicts ?? [])
+    .map((conflict) => resolveConflict(conflict, session.prefer));
+  const plan = { ...withData.value.plan, ...(conflicts.length > 0 && { conflicts }) };
   const volumeLines = volumeData === undefined ? [] : listVolumeRestoreLines(volumeData, client.name);
   const nextSteps = isDryRun ? formatRejoinInstructions(node, plan, await isManagedByFile(context, plan)) : "";
   const noStaleControllers = refuseIfStaleControllersReachable(plan.former.filter(({ isAnswering }) => isAnswering));
+  const allowed = noStaleControllers.ok ? requireChoices(conflicts, { isShown: true }) : noStaleControllers;
   return ok({
     text:
       (plan.rehearsal ? formatRehearsalPlan : formatRestorePlan)(
@@ -132,7 +152,7 @@ async function planRestore(
         volumeLines,
       ) + nextSteps,
     data: { ...plan, ...(volumeData && { volumeData }) },
-    error: noStaleControllers.ok ? undefined : noStaleControllers.error,
+    error: allowed.ok ? undefined : allowed.error,
     question: `${plan.rehearsal ? "Rehearse restoring" : "Restore"} cluster ${plan.backup.cluster} to its state at ${plan.backup.at}`,
     execute: () => startRestore(session, body, withData.value),
   });

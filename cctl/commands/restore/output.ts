@@ -2,6 +2,7 @@
 import type { RestoreAnswer } from "../../../api/restore.ts";
 import { formatShortDuration, escapeControlChars } from "../../output/printable.ts";
 import { formatPlanSection } from "../../output/plan-section.ts";
+import { formatRestoreComparison } from "../../output/restore-comparison.ts";
 import { type StrandedVolume, formatStrandedVolumes } from "../../output/stranded-volumes.ts";
 import type { Survivor } from "./survey.ts";
 import { formatK0sChange } from "../../output/k0s-change.ts";
@@ -32,9 +33,7 @@ export function formatRestorePlan(
     `restore of ${label}, ${plan.onto === "in-service" ? "overwriting its data" : `as the first boot of ${escapeControlChars(plan.hostname)}`}`,
     escapeControlChars(`  from the backup of cluster ${backup.cluster} that ${origin}`),
     ...formatK0sChange(plan.k0s, "  "),
-    ...formatPlanSection("lost", plan.lost),
-    ...formatPlanSection("kept", plan.kept),
-    ...formatPlanSection("volume data", volumeLines),
+    ...formatRestoreComparison({ ...plan, volumes: volumeLines }),
     ...formatPlanSection("power off first", toShutDown),
     ...formatWarnings(plan.warnings),
     "",

@@ -7,6 +7,7 @@ import type { CctlContext } from "../../cli/context.ts";
 import type { NodeClient } from "../../client/client.ts";
 import { formatPlanSection } from "../../output/plan-section.ts";
 import { escapeControlChars, formatShortDuration } from "../../output/printable.ts";
+import { formatRestoreComparison } from "../../output/restore-comparison.ts";
 import { printIfText } from "../../shell/print-response.ts";
 import { readClusterRecords } from "../../store/cluster-record.ts";
 import { sharesMachines } from "../../store/cluster-select.ts";
@@ -33,7 +34,7 @@ export async function refuseClusterMachine(context: CctlContext, client: NodeCli
 
 export function formatRehearsalPlan(
   label: string,
-  { backup, k0s, rehearsal, lost, warnings }: RestoreAnswer,
+  { backup, k0s, rehearsal, lost, conflicts, warnings }: RestoreAnswer,
   nowMs: number,
   volumeLines: readonly string[],
 ): string {
@@ -45,7 +46,7 @@ export function formatRehearsalPlan(
     ),
     ...formatK0sChange(k0s, "  "),
     ...formatPlanSection("not restored", lost),
-    ...formatPlanSection("volume data", volumeLines),
+    ...formatRestoreComparison({ volumes: volumeLines, conflicts }),
     ...formatPlanSection("blocked", rehearsal?.blocked ?? []),
     ...formatPlanSection("the node itself may still reach", rehearsal?.reachable ?? []),
     ...formatWarnings(warnings),

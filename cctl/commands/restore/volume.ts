@@ -27,6 +27,7 @@ import {
 import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
 import { formatPlanSection } from "../../output/plan-section.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
+import { formatRestoreComparison } from "../../output/restore-comparison.ts";
 import { runNodeChange, printOutcome } from "../../shell/change.ts";
 import { planPodStop, runWithStoppedPods } from "./stopped-pods.ts";
 
@@ -137,7 +138,7 @@ async function restoreVolume(context: CctlContext, args: ParsedArguments): Promi
     if (!stop.ok) return stop;
     const workloads = stop.value?.workloads ?? [];
     const lines = [
-      ...formatPlanSection("volume data", listVolumeRestoreLines(planned.value.json, client.name)),
+      ...formatRestoreComparison({ volumes: listVolumeRestoreLines(planned.value.json, client.name) }),
       ...formatPlanSection("stopped during the restore", workloads),
     ];
     const { passwords, json } = planned.value;
