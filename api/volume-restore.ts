@@ -1,5 +1,5 @@
 /** API types for restoring the data of volumes and named directories. */
-import type { RestoreConflict } from "./restore-conflict.ts";
+import type { RestoreConflict, RestorePreferences } from "./restore-conflict.ts";
 
 /**
  * `all` stops at a repository or a copy that cannot be read. `readable` skips it and takes the next older copy. `none`
@@ -35,6 +35,8 @@ export type RepositoryPasswords = Readonly<Record<string, string>>;
 
 export interface VolumeKeysBody {
   readonly mode: VolumeDataMode;
+  /** The operator's choices for the conflicts of this machine. */
+  readonly prefer?: RestorePreferences | undefined;
   readonly passwords: RepositoryPasswords;
 }
 

@@ -1,3 +1,4 @@
+import type { RestorePreferences } from "../api/restore-conflict.ts";
 import type { FirstBootRestore } from "../api/restore.ts";
 import type { VolumeDataMode, VolumeRestorePlan, VolumeRestoreScope } from "../api/volume-restore.ts";
 import type { KeyValueRepository } from "./meta.ts";
@@ -6,6 +7,7 @@ import type { KeyValueRepository } from "./meta.ts";
 export interface VolumeRestoreRecord extends Partial<VolumeRestorePlan> {
   readonly scope: VolumeRestoreScope;
   readonly mode: VolumeDataMode;
+  readonly prefer?: RestorePreferences | undefined;
   readonly isFinished?: true;
   /** Present if the same first boot restores the cluster. */
   readonly backup?: Omit<FirstBootRestore, "operation">;

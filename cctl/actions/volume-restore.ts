@@ -1,4 +1,5 @@
 /** Decrypts the passwords of volume repositories for a node. The backup key never leaves this machine. */
+import { type RestorePreferences, toPreferField } from "../../api/restore-conflict.ts";
 import type {
   LockedRepository,
   RepositoryPasswords,
@@ -27,6 +28,8 @@ export const VOLUME_DATA_FLAG: FlagSpec = {
 
 export interface VolumeDataOptions {
   readonly mode: VolumeDataMode;
+  /** The operator's choices for one machine. */
+  readonly prefer?: RestorePreferences;
   /** Reads the key on first use, and only once, because it may come from a pipe. */
   readonly readKey: (context: CctlContext) => Promise<Result<Secret, AppError>>;
 }
@@ -97,7 +100,7 @@ export async function sendWithPasswords<Json extends Pick<VolumeRestorePlan, "lo
 /** Runs `follow`, and meanwhile sends a first boot the passwords that it waits for, also after a reboot. */
 export async function unlockVolumesDuring<T>(
   context: CctlContext,
-  { mode, readKey }: VolumeDataOptions,
+  { mode, prefer, readKey }: VolumeDataOptions,
   findClient: () => NodeClient,
   follow: () => Promise<T>,
 ): Promise<T> {
@@ -112,7 +115,11 @@ export async function unlockVolumesDuring<T>(
         if (!key.ok) context.io.err(`cctl: ${formatError(key.error)}\n`);
         const passwords = await decryptPasswords(status.value.json.locked, key.ok ? key.value : undefined);
         // Without any key, the first boot must fail instead of finding nothing readable.
-        await findClient().post("/v1/volume-restore/unlock", { mode: key.ok ? mode : "all", passwords });
+        await findClient().post("/v1/volume-restore/unlock", {
+          mode: key.ok ? mode : "all",
+          passwords,
+          ...toPreferField(prefer),
+        });
       }
       await context.clock.sleep(UNLOCK_POLL_MS, stop.signal);
     }

@@ -43,16 +43,13 @@ async function readKeys(ports: KeyPorts): Promise<VolumeKeysBody | undefined> {
 const writeKeys = (ports: KeyPorts, keys: VolumeKeysBody): Promise<Result<void, AppError>> =>
   ports.host.files.write(keysPath(ports), JSON.stringify(keys), { mode: 0o600 });
 
-export const addRepositoryPasswords = async (
-  ports: KeyPorts,
-  { mode, passwords }: VolumeKeysBody,
-): Promise<Result<void, AppError>> =>
-  writeKeys(ports, { mode, passwords: { ...(await readKeys(ports))?.passwords, ...passwords } });
+export const addRepositoryPasswords = async (ports: KeyPorts, keys: VolumeKeysBody): Promise<Result<void, AppError>> =>
+  writeKeys(ports, { ...keys, passwords: { ...(await readKeys(ports))?.passwords, ...keys.passwords } });
 
 /** Makes the next first boot restore volumes. An installation carries the record over to the disk. */
 export function prepareVolumeRestore(
   ports: KeyPorts,
-  record: Pick<VolumeRestoreRecord, "scope" | "mode" | "backup">,
+  record: Pick<VolumeRestoreRecord, "scope" | "mode" | "prefer" | "backup">,
   passwords: RepositoryPasswords,
 ): Promise<Result<void, AppError>> {
   writeVolumeRestoreRecord(ports.state.meta, record);
@@ -122,7 +119,8 @@ async function unlockAndRestore(
   for (;;) {
     const keys = await readKeys(ports);
     const { mode = record.mode, passwords = {} } = keys ?? {};
-    const request = { document, scope: record.scope, mode, passwords, stage: "first-boot" } as const;
+    const prefer = { ...record.prefer, ...keys?.prefer };
+    const request = { document, scope: record.scope, mode, prefer, passwords, stage: "first-boot" } as const;
     report("looking for the copies of the volumes");
     const plan = await pollUntil(
       ports.host.clock,

@@ -1,4 +1,6 @@
 /** Plans and restores all volumes and named directories that a machine lacks. Existing data is always kept. */
+import { requireChoices } from "../../api/messages/restore-conflict.ts";
+import { type RestoreConflict, resolveConflict } from "../../api/restore-conflict.ts";
 import type {
   PrepareVolumeRestoreBody,
   VolumeRestoreItem,
@@ -69,7 +71,7 @@ export async function planMachineRestore(
 
 async function planFromCatalog(
   { host }: RepositoryDependencies,
-  { document, scope, mode, stage }: MachineRestoreRequest,
+  { document, scope, mode, prefer, stage }: MachineRestoreRequest,
   catalog: Catalog,
 ): Promise<Result<MachineRestorePlan, AppError>> {
   const { locked, unreadable } = catalog;
@@ -82,6 +84,7 @@ async function planFromCatalog(
     unreadable.length > 0 || own.some((each) => each.isEmpty !== true && isSnapshotOf(empty, each));
   const snapshots = own.filter((each) => each.isEmpty !== true || !mayHaveHadData(each));
   const items: VolumeRestoreItem[] = [];
+  const found: RestoreConflict[] = [];
   for (const target of listRestoreTargets(document, scope, snapshots)) {
     // In service, nothing keeps a pod off a named directory.
     const hasData = stage === "in-service" && isNamedDirectory(target) ? ok(true) : await hasExistingData(host, target);
@@ -106,7 +109,8 @@ async function planFromCatalog(
   warnings.push(...items.flatMap((item) => listDoubtsAboutCopy(item, good)));
   if (unused.size > 0)
     warnings.push(`not restored, because the cluster or the document does not have them: ${[...unused].join(", ")}`);
-  return ok({ locked, items, warnings, snapshots });
+  const conflicts = found.map((conflict) => resolveConflict(conflict, prefer));
+  return ok({ locked, items, warnings, snapshots, ...(conflicts.length > 0 && { conflicts }) });
 }
 
 /** Executes a plan, and returns what was done. Each directory is complete or absent, so a new plan continues the work. */
@@ -116,6 +120,9 @@ export async function executeMachineRestore(
   plan: MachineRestorePlan,
   report: (message: string) => void,
 ): Promise<Result<VolumeRestorePlan, AppError>> {
+  const { conflicts } = plan;
+  const chosen = requireChoices(conflicts ?? []);
+  if (!chosen.ok) return chosen;
   const warnings = [...plan.warnings];
   const restore = async ({ name, path }: VolumeRestoreItem): Promise<Result<VolumeRestoreItem, AppError>> => {
     const target = { name, path };
@@ -140,5 +147,5 @@ export async function executeMachineRestore(
     if (!done.ok) return done;
     items.push(done.value);
   }
-  return ok({ locked: [], items, warnings });
+  return ok({ locked: [], items, warnings, ...(conflicts && { conflicts }) });
 }

@@ -1,4 +1,5 @@
 /** Finds the volume data that a machine gets when it joins in another's place. */
+import { selectMachinePreferences, toPreferField } from "../../../api/restore-conflict.ts";
 import { selectRestoreScope } from "../../../api/restore-scope.ts";
 import type { VolumeRestoreScope } from "../../../api/volume-restore.ts";
 import { listReferencedSecretFiles } from "../../../config/secret-files.ts";
@@ -73,7 +74,7 @@ async function readScopesFromCluster(
 }
 
 async function planVolumeRestore(
-  { context, volumeData }: ApplySession,
+  { context, volumeData, request }: ApplySession,
   one: PlannedMachine,
   scope: VolumeRestoreScope | undefined,
 ): Promise<Known<PlannedMachine>> {
@@ -82,11 +83,12 @@ async function planVolumeRestore(
   const secrets = Object.fromEntries(
     Object.entries(one.secrets).filter(([key]) => needed.some((file) => file.name === key)),
   );
-  const { mode } = volumeData;
+  const prefer = selectMachinePreferences(one.machine.name, request.prefer);
+  const body = { scope, mode: volumeData.mode, ...toPreferField(prefer) };
   const planned = await sendWithPasswords(context, volumeData, (passwords) =>
-    one.client.post("/v1/volume-restore/plan", { scope, mode, passwords, document: one.text, secrets }),
+    one.client.post("/v1/volume-restore/plan", { ...body, passwords, document: one.text, secrets }),
   );
   if (!planned.ok) return planned;
   const { json, passwords } = planned.value;
-  return ok({ ...one, volumeRestore: { plan: json, body: { scope, mode, passwords } } });
+  return ok({ ...one, volumeRestore: { plan: json, body: { ...body, passwords } } });
 }

@@ -2,6 +2,7 @@
  * Brings new machines into service. All get their documents at once, so that they install and prepare their disks in
  * parallel. A machine joins only when it gets its token: the controllers one at a time, and then the workers.
  */
+import { selectMachinePreferences } from "../../../api/restore-conflict.ts";
 import { JOIN_TOKEN_SECRET } from "../../../config/cluster/render.ts";
 import { secretFilePath } from "../../../config/secret-files.ts";
 import { type AppError, fail, formatError, hasErrorCode } from "../../../lib/core/app-error.ts";
@@ -258,12 +259,13 @@ function summarizeFailures(
 
 /** Follows a first boot, unlocks the copies for it, and reports what it has restored. An earlier run may have planned that. */
 async function followWithVolumeRestore(
-  { context, volumeData, report }: ApplySession,
+  { context, volumeData, request, report }: ApplySession,
   locate: () => PlannedMachine,
   follow: () => Promise<Result<NodeClient, AppError>>,
 ): Promise<Result<NodeClient, AppError>> {
   if (locate().document.backup?.volumes === undefined) return follow();
-  const followed = await unlockVolumesDuring(context, volumeData, () => locate().client, follow);
+  const options = { ...volumeData, prefer: selectMachinePreferences(locate().machine.name, request.prefer) };
+  const followed = await unlockVolumesDuring(context, options, () => locate().client, follow);
   if (!followed.ok) return followed;
   const status = await followed.value.get("/v1/volume-restore");
   const { name } = followed.value;

@@ -91,7 +91,7 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
       client,
       node,
       consent,
-      volumeData: volumeData.value,
+      volumeData: { ...volumeData.value, prefer: prefer.value },
       timeoutMs: timeoutMs.value,
       prefer: prefer.value,
     };

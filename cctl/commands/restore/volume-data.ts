@@ -1,5 +1,6 @@
 /** The parts of `cctl restore` that apply if the document has `backup.volumes`. */
 import { VOLUMES_NOT_REQUESTED_WARNING } from "../../../api/messages/volume-restore.ts";
+import { toPreferField } from "../../../api/restore-conflict.ts";
 import type { FirstBootRestore, RestoreAnswer, RestoreBody } from "../../../api/restore.ts";
 import type { VolumeKeysBody, VolumeRestorePlan } from "../../../api/volume-restore.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
@@ -41,16 +42,16 @@ export async function planVolumeData(
   { sha256: backup, document }: RestoreBody,
   plan: RestoreAnswer,
 ): Promise<Result<PlanWithVolumeData, AppError>> {
-  const [scope, { mode }] = [plan.volumeScope, volumeData];
+  const [scope, choices] = [plan.volumeScope, { mode: volumeData.mode, ...toPreferField(volumeData.prefer) }];
   if (scope === undefined) return ok({ plan });
   const planned = await sendWithPasswords(context, volumeData, (passwords) =>
-    client.post("/v1/volume-restore/plan", { scope, mode, passwords, backup, ...(document && { document }) }),
+    client.post("/v1/volume-restore/plan", { scope, ...choices, passwords, backup, ...(document && { document }) }),
   );
   if (!planned.ok) return planned;
   return ok({
     plan: { ...plan, warnings: plan.warnings.filter((warning) => warning !== VOLUMES_NOT_REQUESTED_WARNING) },
     volumeData: planned.value.json,
-    volumes: { mode, passwords: planned.value.passwords },
+    volumes: { ...choices, passwords: planned.value.passwords },
   });
 }
 

@@ -37,6 +37,9 @@ export const volumeKeysSchema = passwordsSchema.extend({
   mode: z.enum(["all", "readable", "none"]).meta({
     description: "`all` stops at a copy that cannot be read, `readable` takes an older one, `none` restores no data",
   }),
+  prefer: z.record(z.string(), z.string()).optional().meta({
+    description: "the ID of the chosen side for each subject in `conflicts`; the subject `*` stands for all others",
+  }),
 });
 
 const prepareSchema = volumeKeysSchema.extend({
@@ -74,9 +77,9 @@ const refuse = (error: AppError): ErrorResponse => problem(409, formatError(erro
 
 function respondWithStatus({ state }: ApiServices): RouteResult<"getVolumeRestore"> {
   const record = readVolumeRestoreRecord(state.meta);
-  const { locked = [], items = [], warnings = [], isFinished } = record ?? {};
+  const { locked = [], items = [], warnings = [], conflicts, isFinished } = record ?? {};
   const progress = record === undefined ? "none" : isFinished ? "finished" : "pending";
-  return jsonResponse(200, { state: progress, locked, items, warnings } as const);
+  return jsonResponse(200, { state: progress, locked, items, warnings, ...(conflicts && { conflicts }) } as const);
 }
 
 export const VOLUME_RESTORE_ROUTES: readonly Route[] = [
@@ -205,8 +208,8 @@ async function handlePlan({
   const stage = running === undefined ? "preview" : "in-service";
   const plan = await planMachineRestore({ ...node.value.ports, host }, { ...body, document, stage });
   if (!plan.ok) return refuse(plan.error);
-  const { locked, items, warnings } = plan.value;
-  return jsonResponse(200, { locked, items, warnings });
+  const { locked, items, warnings, conflicts } = plan.value;
+  return jsonResponse(200, { locked, items, warnings, ...(conflicts && { conflicts }) });
 }
 
 async function handleRestore({
