@@ -57,6 +57,10 @@ export interface RestoreRequest {
   readonly backup: string | undefined;
   /** The old controllers that the operator has checked. Undefined if the plan's question asks about them instead. */
   readonly poweredOff: ReadonlySet<string> | undefined;
+  /** The names that are in `replace` only because of `--restore`. Such a machine is replaced only if it is down. */
+  readonly presumedLost?: ReadonlySet<string>;
+  /** True if an earlier run has finished the restore, so that this one only applies the file. */
+  readonly isFinished?: true;
 }
 
 /** A backup whose checksums cctl has verified. */
@@ -72,6 +76,8 @@ export interface CheckedBackup extends Pick<ValidatedBackup, "manifest" | "docum
   readonly secrets: SecretsByName;
   /** Fetches and decrypts the backup again, if need be through this machine. */
   readonly read: (client: NodeClient) => ByteStream;
+  /** The controllers that have made newer backups of this cluster. */
+  readonly laterHostnames: readonly string[];
   /** What the operator should know about the choice of this backup. */
   readonly warnings: readonly string[];
 }
@@ -84,6 +90,8 @@ export interface PlannedRestore {
   readonly preview: Known<PrepareRestoreAnswer>;
   /** The old cluster's controllers, except for those whose hardware is now one of the blank machines. */
   readonly oldControllers: readonly OldController[];
+  /** The old cluster's workers that still run, although the file has a blank machine in their place. */
+  readonly runningWorkers: readonly OldController[];
 }
 
 export interface OldController {

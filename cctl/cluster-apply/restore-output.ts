@@ -92,7 +92,8 @@ export const formatUnusedBackup = ({ unusedBackup: backup, request }: ClusterPla
 /** A second run of a finished restore must not look like another restore. */
 export function describeEarlierRestore({ request, machines }: ClusterPlan, changes: ChangeRecord): readonly string[] {
   const restored = machines.find(({ status }) => status.restore !== undefined);
-  if (request.restore === undefined || restored === undefined || !changes.isEmpty()) return [];
+  if (request.restore === undefined || restored === undefined) return [];
+  if (request.restore.isFinished !== true && !changes.isEmpty()) return [];
   return [
     `the cluster was restored earlier, from ${restored.status.restore?.backup}, and was not restored again`,
     `to return a running cluster to a backup: cctl restore ${restored.client.name} FILE`,

@@ -31,6 +31,8 @@ export interface MachineRecord {
   readonly isDocumentSent?: boolean;
   /** True if the machine's document has a `join` block. */
   readonly hasJoin?: boolean;
+  /** Absent in the records of earlier releases. */
+  readonly isController?: boolean;
   /** Once this is true, boot media alone cannot put another machine in this one's place. */
   readonly wasInService?: boolean;
   readonly trust?: FirstTrust & { readonly fingerprint: string };
@@ -91,6 +93,7 @@ const recordSchema = z.looseObject({
       host: optionalText,
       isDocumentSent: z.boolean().optional(),
       hasJoin: z.boolean().optional(),
+      isController: z.boolean().optional(),
       wasInService: z.boolean().optional(),
       trust: z
         .union([

@@ -57,6 +57,7 @@ export interface Machine {
     readonly sha256: string;
     readonly k0sConsent: string | undefined;
     upload?: Uint8Array | "accepted" | undefined;
+    isFinished?: true;
   };
   hubKey?: string | undefined;
   /** The version that runs, the one that was downloaded, and the one in the other slot. */

@@ -75,8 +75,10 @@ export const RESTORE_ROUTES = {
   "POST /v1/restore/prepare": prepareRestore,
   "PUT /v1/restore/backup": receiveBackup,
   "POST /v1/restore": acceptBackup,
-  "GET /v1/restore": ({ cluster }: ModelRequest): Reply => {
-    const missing = [...cluster.nodes].flatMap(([name, { machine }]) => (isK0sUp(machine) ? [] : `Node ${name}`));
+  "GET /v1/restore": ({ cluster, machine: { restore } }: ModelRequest): Reply => {
+    const down = [...cluster.nodes].flatMap(([name, { machine }]) => (isK0sUp(machine) ? [] : `Node ${name}`));
+    if (restore !== undefined && down.length === 0) restore.isFinished = true;
+    const missing = restore?.isFinished ? [] : down;
     return reply({ state: missing.length === 0 ? "finished" : "waiting", missing, hints: [] });
   },
 };

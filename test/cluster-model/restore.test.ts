@@ -162,13 +162,13 @@ describe("the backup", () => {
   const plan = async (site: RunningCluster, flags = ""): Promise<string> =>
     (await site.apply(`${RESTORE} --dry-run ${flags}`)).output;
 
-  test("is the newest one that is whole, of this cluster, not renamed and not from the future", async () => {
+  test("is the newest one that is whole, of this cluster, and not renamed", async () => {
     const site = await loseSite();
     const { bucket } = site.cluster;
     const add = (hours: number, changes = {}) =>
       backUpCluster(site, site.file, { at: hoursFromNow(site, hours), ...changes });
-    const [older, cut, renamed, future] = [await add(-5), await add(0.2), await add(0.3), await add(48)];
-    await add(0.4, { cluster: OTHER_CLUSTER });
+    const [older, cut, renamed] = [await add(-5), await add(0.2), await add(0.3)];
+    await add(-1, { cluster: OTHER_CLUSTER });
     bucket.set(cut, bucket.get(cut)?.subarray(0, -100) ?? new Uint8Array());
     bucket.set(renamed, bucket.get(older) ?? new Uint8Array());
     // The record shares no machine with the file, so nothing tells the two clusters apart.
@@ -180,12 +180,7 @@ describe("the backup", () => {
     );
     const output = await plan(site);
     expect(output).toContain(`restore from ${site.backup} (s3://shop/)`);
-    for (const line of [
-      `passed over: ${cut}`,
-      `passed over: ${renamed} was renamed`,
-      `${future} is dated in the future`,
-    ])
-      expect(output).toContain(line);
+    for (const line of [`passed over: ${cut}`, `passed over: ${renamed} was renamed`]) expect(output).toContain(line);
     expect(await plan(site, `--backup ${older}`)).toContain(`restore from ${older}`);
   });
 

@@ -15,7 +15,15 @@ import type { NodeClient } from "../../client/client.ts";
 import type { Known } from "../../engine/model.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import type { CheckedBackup, RenderedMachine } from "../model.ts";
-import { type BackupChoice, type ClusterIdentity, chooseBackups, listClustersOfFile } from "../plan/choose-backup.ts";
+import {
+  type BackupChoice,
+  type ClusterIdentity,
+  chooseBackups,
+  listClustersOfFile,
+  listLaterHostnames,
+  refuseToChoose,
+} from "../plan/choose-backup.ts";
+import { findEndpoint } from "../plan/identity.ts";
 import type { ApplySession } from "../session.ts";
 import type { ReadSecret } from "../../actions/secrets.ts";
 import { type ReadableBackup, listStoredBackups } from "./stored-backups.ts";
@@ -33,22 +41,42 @@ const isDamaged = (error: AppError): boolean =>
   hasErrorCode(error, "backup-foreign", "backup-cut", "backup-changed", "backup-key");
 
 /** The workers that have survived know their cluster better than the store, which may be old. */
-const identifyCluster = ({ cluster, record }: ApplySession, { machines }: Search): ClusterIdentity => ({
-  clusterId: machines.find(({ status }) => status.clusterID)?.status.clusterID ?? record.get().clusterId,
-  controllers: cluster.machines.filter(isControllerMachine).map(({ name }) => name.toLowerCase()),
-});
+function identifyCluster({ cluster, record }: ApplySession, { machines }: Search): ClusterIdentity {
+  const reported = machines.find(({ status }) => status.clusterID)?.status.clusterID;
+  const others = record.listOthers().map((other) => other.record);
+  const likely = others.filter(
+    ({ endpoint, hubNetwork }) =>
+      (endpoint ?? undefined) === findEndpoint(cluster) && hubNetwork === cluster.hub?.network,
+  );
+  return {
+    clusterId: reported ?? record.get().clusterId,
+    isReported: reported !== undefined,
+    likelyIds: likely.flatMap(({ clusterId }) => clusterId ?? []),
+    otherIds: others.flatMap(({ clusterId }) => clusterId ?? []),
+    controllers: cluster.machines.filter(isControllerMachine).map(({ name }) => name.toLowerCase()),
+  };
+}
 
 export async function findNewestGoodBackup(session: ApplySession, search: Search): Promise<Known<CheckedBackup>> {
   const choice = await listCandidates(session, search);
   if (!choice.ok) return choice;
   const damaged: AppError[] = [];
+  let locked: Candidate | undefined;
   for (const candidate of choice.value.candidates) {
     session.report(search.founder.label, `verifying ${candidate.name}`);
     const checked = await verifyBackup(session, candidate, search.founder.client);
     if (!checked.ok && !isDamaged(checked.error)) return checked;
     if (!checked.ok) {
       damaged.push(checked.error);
+      if (checked.error.code === "backup-key") locked ??= candidate;
       continue;
+    }
+    // Such a backup is not lost: another key opens it.
+    if (locked !== undefined && locked.name !== candidate.name) {
+      return refuseToChoose("your backup key does not open the newest backup", [
+        [locked, "newer, and needs the key of another recipient with --key FILE"],
+        [candidate, `made at ${checked.value.manifest.at}, the newest that your key opens`],
+      ]);
     }
     const { clusterId } = identifyCluster(session, search);
     const warnings = [
@@ -60,14 +88,17 @@ export async function findNewestGoodBackup(session: ApplySession, search: Search
             `the backup is NOT of the cluster that you know with this file, whose ID is ${toBackupClusterId(clusterId)}`,
           ]),
     ];
-    return ok({ ...checked.value, warnings });
+    return ok({ ...checked.value, warnings, laterHostnames: listLaterHostnames(choice.value.listed, candidate.name) });
   }
   const [first, ...others] = damaged;
   if (first === undefined) throw new Error("a choice of backups is never empty");
   return err({ ...first, details: [...(first.details ?? []), ...others.map(formatErrorOnOneLine)] });
 }
 
-async function listCandidates(session: ApplySession, search: Search): Promise<Known<BackupChoice<Candidate>>> {
+async function listCandidates(
+  session: ApplySession,
+  search: Search,
+): Promise<Known<BackupChoice<Candidate> & { readonly listed: readonly StoredBackup[] }>> {
   const { context, request } = session;
   // An interrupted run goes on with its backup, even if a newer one has appeared.
   const named = request.restore?.backup ?? search.founder.status.restore?.backup;
@@ -79,6 +110,7 @@ async function listCandidates(session: ApplySession, search: Search): Promise<Kn
     return ok({
       candidates: [{ name: basename(named), place: "this computer", read, isLocalFile: true }],
       warnings: [],
+      listed: [],
     });
   }
   const listed = await listStoredBackups(context, search.founder, search.readSecret);
@@ -86,7 +118,7 @@ async function listCandidates(session: ApplySession, search: Search): Promise<Kn
   const { backups, problems } = listed.value;
   if (named !== undefined) {
     const candidates = backups.filter(({ name }) => name === named);
-    if (candidates.length > 0) return ok({ candidates, warnings: [] });
+    if (candidates.length > 0) return ok({ candidates, warnings: [], listed: backups });
     return fail(
       "no-backup",
       `${escapeControlChars(named)} is neither a file nor a backup at the cluster's destinations`,
@@ -99,7 +131,10 @@ async function listCandidates(session: ApplySession, search: Search): Promise<Kn
       },
     );
   }
-  if (problems.length === 0) return chooseBackups(backups, identifyCluster(session, search), context.clock.nowMs());
+  if (problems.length === 0) {
+    const choice = chooseBackups(backups, identifyCluster(session, search), context.clock.nowMs());
+    return choice.ok ? ok({ ...choice.value, listed: backups }) : choice;
+  }
   const newest = findNewestBackup(session, search, backups)?.name;
   return fail("backup-unread", "failed to list a backup destination, so the newest backup is unknown", {
     details: problems,
@@ -111,7 +146,7 @@ async function verifyBackup(
   { context, volumeData }: ApplySession,
   { name, place, read: readEncrypted, isLocalFile }: Candidate,
   founder: NodeClient,
-): Promise<Known<Omit<CheckedBackup, "warnings">>> {
+): Promise<Known<Omit<CheckedBackup, "warnings" | "laterHostnames">>> {
   const key = await volumeData.readKey(context);
   if (!key.ok) return key;
   const read = (client: NodeClient) => decryptAgeStream(readEncrypted(client), key.value);

@@ -10,6 +10,7 @@ import { type ClusterMember, type Known, type NodeSnapshot, runsControlPlane } f
 import { callAnyController } from "../../engine/quorum.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { findRecordedPin } from "../../store/cluster-select.ts";
+import { withoutPinsOfOtherClusters } from "../../store/other-clusters.ts";
 import { type PinnedNode, nodeHasName, stripNodeNameFromError } from "../../store/pins.ts";
 import {
   type ClusterSnapshot,
@@ -21,6 +22,7 @@ import {
   problemFromError,
 } from "../model.ts";
 import { MEMBERS_UNKNOWN_HINT, lintPendingChange, listStayingControllers } from "../plan/lint.ts";
+import { lintSurvivor } from "../plan/restore.ts";
 import { findMemberOfName, findOtherMachineOfName } from "../plan/select.ts";
 import type { ApplySession } from "../session.ts";
 import { inspectWhenIdle } from "./inspect.ts";
@@ -66,7 +68,7 @@ async function findDeparture(
   members: readonly ClusterMember[],
   { name, flag }: Pick<Departure, "name" | "flag">,
 ): Promise<Result<readonly Departure[], AppError>> {
-  const { context, record, cluster } = session;
+  const { context, record, cluster, request } = session;
   const pins = await context.store.nodes();
   if (!pins.ok) return pins;
   const [recordedName = name, entry] =
@@ -82,10 +84,16 @@ async function findDeparture(
     bootstrapped &&
     hostname.toLowerCase() === name &&
     (clusterID && clusterId ? clusterID === clusterId : pin === recorded);
-  let live: NodeSnapshot | undefined;
-  for (const pin of [...(recorded === undefined ? [] : [recorded]), ...namesakes]) {
+  const suspects = [
+    ...(recorded === undefined ? [] : [recorded]),
+    ...(await withoutPinsOfOtherClusters(context, namesakes, clusterId)),
+  ];
+  const inspected = await mapConcurrently(suspects, async (pin) => {
     const client = await createNodeClient(context, pin.address);
-    const node = client.ok ? await inspectWhenIdle(session, client.value, name) : client;
+    return { pin, node: client.ok ? await inspectWhenIdle(session, client.value, name) : client };
+  });
+  let live: NodeSnapshot | undefined;
+  for (const { pin, node } of inspected) {
     if (!node.ok && pin === recorded && !SILENT_CODES.includes(node.error.code))
       return fail(node.error.code, `failed to query ${name} (${pin.address})`, { cause: node.error });
     if (node.ok && isThisMember(pin, node.value.status)) live ??= node.value;
@@ -113,7 +121,7 @@ async function findDeparture(
     ...(meshPublicKey && { meshPublicKey }),
     ...(entry?.meshAddress && { meshAddress: entry.meshAddress }),
   };
-  const problems = live === undefined ? [] : lintPendingChange(live);
+  const problems = live === undefined ? [] : [...lintSurvivor(request, name), ...lintPendingChange(live)];
   const label = flag === "replace" ? `the old ${name}` : name;
   return ok([{ ...live, label, name, flag, member, pin, traces, isDown: false, problems }]);
 }

@@ -1,17 +1,14 @@
-/** Has the founder dry-run its restore, and looks for controllers of the backed-up cluster that still run. */
+/** Has the founder dry-run its restore, and finds out whether an earlier run's restore has finished. */
 import type { PrepareRestoreBody } from "../../../api/restore.ts";
-import type { NodeAnswer } from "../../../api/wire.ts";
-import { getMachineEndpoint } from "../../../config/cluster/model.ts";
-import { type AppError, hasErrorCode } from "../../../lib/core/app-error.ts";
+import { hasErrorCode } from "../../../lib/core/app-error.ts";
 import { err, ok } from "../../../lib/core/result.ts";
 import { explainTooOld } from "../../client/too-old.ts";
 import type { Known } from "../../engine/model.ts";
-import { listReportedMacs } from "../../nodes/identity.ts";
-import { IDENTITY_TIMEOUT_MS, queryNodeStatuses } from "../../nodes/query-nodes.ts";
-import { type PinnedNode, nodeHasName, stripNodeNameFromError } from "../../store/pins.ts";
-import type { CheckedBackup, InspectedMachine, OldController, PlannedRestore, RenderedMachine } from "../model.ts";
+import { stripNodeNameFromError } from "../../store/pins.ts";
+import type { ApplyRequest, CheckedBackup, InspectedMachine, PlannedRestore, RenderedMachine } from "../model.ts";
+import { withRestoredReplacements } from "../plan/restore.ts";
 import type { ApplySession } from "../session.ts";
-import { SILENT_CODES } from "./departures.ts";
+import { findRunningMachines, listSilentControllers } from "./old-machines.ts";
 import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
 
 export const toPrepareRestoreBody = (
@@ -31,83 +28,37 @@ export async function dryRunRestore(
   const preview = response.ok
     ? ok(response.value.json)
     : explainTooOld(response.error, "its release cannot restore from a cluster file", "boot it from a current image");
-  const running = await findRunningControllers(session, machines, backup);
+  const running = await findRunningMachines(session, machines, backup);
   if (!running.ok) return running;
   const answering = preview.ok ? preview.value.former.filter(({ isAnswering }) => isAnswering) : [];
-  const silent = backup.manifest.controllers.flatMap(({ name, address, isSelf }) =>
-    // The operator has already answered for the old controllers if the founder waits for this backup.
-    founder.status.restore !== undefined ||
-    isHardwareBlank(session, machines, name, isSelf ? backup.manifest.machineId : undefined)
-      ? []
-      : { name, address, isRunning: false },
-  );
   const all = [
-    ...silent,
+    // The operator has already answered for the old controllers if the founder waits for this backup.
+    ...(founder.status.restore?.backup === backup.name ? [] : listSilentControllers(session, machines, backup)),
     ...answering.map(({ name, address }) => ({ name, address, isRunning: true })),
-    ...running.value,
+    ...running.value.controllers,
   ];
   return ok({
     backup,
     ageMs: session.context.clock.nowMs() - Date.parse(backup.manifest.at),
     preview: preview.ok ? preview : err(stripNodeNameFromError(founder.client.label, preview.error)),
     oldControllers: [...new Map(all.map((one) => [one.name.toLowerCase(), one])).values()],
+    runningWorkers: running.value.workers,
   });
 }
 
-/** Returns true if the old controller's own hardware responds as a blank machine, which proves that it is gone. */
-function isHardwareBlank(
-  { record }: ApplySession,
+/** Lets `--restore` replace the lost machines, but only until the restore has finished. */
+export async function resolveRestoreRequest(
+  { request, plans }: ApplySession,
   machines: readonly InspectedMachine[],
-  name: string,
-  machineId: string | undefined,
-): boolean {
-  const { mac, fingerprint } = record.get().machines[name] ?? {};
-  return machines.some(
-    ({ status, pin }) =>
-      !status.bootstrapped &&
-      (pin.fingerprint === fingerprint ||
-        (machineId !== undefined && status.machineID === machineId) ||
-        (mac !== undefined && listReportedMacs(status)?.includes(mac) === true)),
-  );
-}
-
-/** The founder probes only the addresses in the backup. The store also knows controllers that moved or joined since. */
-async function findRunningControllers(
-  { context, record, cluster }: ApplySession,
-  machines: readonly InspectedMachine[],
-  { manifest }: CheckedBackup,
-): Promise<Known<readonly OldController[]>> {
-  const pins = await context.store.nodes();
-  if (!pins.ok) return pins;
-  const isRecorded = (pin: PinnedNode): boolean =>
-    Object.values(record.get().machines).some(({ fingerprint }) => fingerprint === pin.fingerprint);
-  const suspects = pins.value
-    .filter((pin) => isRecorded(pin) || manifest.controllers.some(({ name }) => nodeHasName(pin, name)))
-    .filter(({ address, fingerprint }) =>
-      machines.every(({ pin }) => pin.address !== address && pin.fingerprint !== fingerprint),
-    );
-  if (suspects.length === 0) return ok([]);
-  const names = suspects.map(({ address }) => address);
-  const results = await queryNodeStatuses(context, { names, withinMs: IDENTITY_TIMEOUT_MS });
-  if (!results.ok) return results;
-  // An older release reports no cluster ID.
-  const isOldController = (pin: PinnedNode, { bootstrapped, role, clusterID }: NodeAnswer): boolean =>
-    bootstrapped &&
-    role !== "worker" &&
-    (clusterID === undefined ? isRecorded(pin) : clusterID === manifest.cluster.id);
-  const workers = cluster.machines.filter(({ role }) => role === "worker");
-  // A machine of this cluster that responds without a status may be a controller.
-  const mayBeOldController = (pin: PinnedNode, { code }: AppError): boolean =>
-    !SILENT_CODES.includes(code) && isRecorded(pin) && !workers.some(({ name }) => nodeHasName(pin, name));
+): Promise<Known<ApplyRequest>> {
+  if (request.restore === undefined) return ok(request);
+  const restored = machines.find(({ status }) => status.bootstrapped && status.restore !== undefined);
+  const progress = plans.length === 0 ? await restored?.client.get("/v1/restore") : undefined;
+  if (progress?.ok === false) return progress;
+  const isFinished = plans[0]?.request.restore?.isFinished ?? progress?.value.json.state === "finished";
   return ok(
-    results.value.flatMap(({ name, pinned, status }) =>
-      pinned && (status.ok ? isOldController(pinned, status.value.node) : mayBeOldController(pinned, status.error))
-        ? {
-            name: status.ok ? status.value.node.hostname : name,
-            address: getMachineEndpoint(pinned)?.host,
-            isRunning: true,
-          }
-        : [],
-    ),
+    isFinished
+      ? { ...request, restore: { ...request.restore, isFinished } }
+      : withRestoredReplacements(request, machines),
   );
 }

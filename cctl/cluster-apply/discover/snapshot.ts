@@ -4,7 +4,6 @@ import { type ClusterMember, type Known, listMembers, runsControlPlane } from ".
 import { readClusterState } from "../../engine/snapshot.ts";
 import type { ClusterSnapshot, InspectedMachine, RenderedMachine } from "../model.ts";
 import { refuseFoundMachines } from "../plan/identity.ts";
-import { withRestoredReplacements } from "../plan/restore.ts";
 import { chooseFounder, keepsItsDocument } from "../plan/select.ts";
 import type { ApplySession } from "../session.ts";
 import { inspectApplications } from "./applications.ts";
@@ -17,7 +16,7 @@ import { dryRunMachines } from "./dry-run.ts";
 import { inspectMachines } from "./inspect.ts";
 import { dryRunTaints } from "./labels.ts";
 import { planVolumeRestores } from "./restore-volumes.ts";
-import { dryRunRestore } from "./restore.ts";
+import { dryRunRestore, resolveRestoreRequest } from "./restore.ts";
 import type { ReadSecret } from "../../actions/secrets.ts";
 import { openSecretReader, withBackedUpSecrets } from "./secrets.ts";
 import { addStrandedVolumes } from "./stranded-volumes.ts";
@@ -32,7 +31,8 @@ export async function discoverCluster(session: ApplySession): Promise<Known<Clus
   const { cluster, request } = session;
   const refusal = refuseFoundMachines(session, found.value, pins.value);
   if (refusal) return ok({ cluster, request, founder: undefined, members: ok([]), departures: [], ...refusal });
-  return inspectCluster({ ...session, request: withRestoredReplacements(request, found.value) }, found.value);
+  const resolved = await resolveRestoreRequest(session, found.value);
+  return resolved.ok ? inspectCluster({ ...session, request: resolved.value }, found.value) : resolved;
 }
 
 async function inspectCluster(

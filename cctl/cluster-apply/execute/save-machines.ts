@@ -123,6 +123,7 @@ function toMachineRecord(one: RenderedMachine): MachineRecord {
     ...(meshPublicKey && { meshPublicKey }),
     isDocumentSent: one.status.setup?.isLive !== true || isBeingSetUp(one),
     hasJoin: one.document.join !== undefined,
+    isController: isController(one),
     wasInService: one.status.bootstrapped,
   };
 }

@@ -91,14 +91,15 @@ export async function verifyMachines(
 /** Waits until the backup's Nodes and pods run again. It does nothing unless the run has `--restore`. */
 export async function waitForRestoredCluster(
   session: ApplySession,
-  { machines }: ClusterPlan,
+  { machines, request }: ClusterPlan,
 ): Promise<Result<unknown, AppError>> {
-  const { context, request, waitMs } = session;
+  const { context, waitMs } = session;
   const restored = machines.find(({ status }) => status.bootstrapped && status.restore !== undefined);
   if (request.restore === undefined || restored === undefined) return ok(undefined);
   const client = findCurrentClient(session, restored);
   const running = await waitForRestoredWorkload(context, client, Math.max(waitMs, SETTLE_TIMEOUT_MS));
-  if (running.ok) session.report(restored.label, formatRunningWorkload(running.value));
+  if (running.ok && request.restore.isFinished !== true)
+    session.report(restored.label, formatRunningWorkload(running.value));
   if (running.ok && !session.changes.isEmpty()) await printRestoredGrants(context, client);
   return running;
 }

@@ -1,14 +1,22 @@
 /** Decides which of the backups at a cluster's destinations belong to it, and in which order to try them. */
 import type { StoredBackup } from "../../../api/backup.ts";
+import { formatConflict } from "../../../api/messages/restore-conflict.ts";
 import { toBackupClusterId } from "../../../lib/archive/names.ts";
 import { type ParsedBackup, isInTheFuture, parseBackups, sortBackups } from "../../../lib/archive/order.ts";
 import { fail } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
+import { shellQuote } from "../../../lib/core/shell-quote.ts";
 import type { Known } from "../../engine/model.ts";
 
 export interface ClusterIdentity {
   /** Undefined if neither the store nor a machine knows it. */
   readonly clusterId: string | undefined;
+  /** True if a surviving machine has reported `clusterId`. The store's may be of a cluster that was since created again. */
+  readonly isReported: boolean;
+  /** The IDs in the records that share no machine with the file, but have its name and endpoint. */
+  readonly likelyIds: readonly string[];
+  /** The IDs in all records of this name that share no machine with the file. */
+  readonly otherIds: readonly string[];
   /** The names of the file's controllers, in lower case. */
   readonly controllers: readonly string[];
 }
@@ -30,7 +38,7 @@ function groupByCluster<T extends StoredBackup>(
 /** Returns, newest first, the backups of each cluster that may be the one that the file describes. */
 export const listClustersOfFile = <T extends StoredBackup>(
   backups: readonly T[],
-  { clusterId, controllers }: ClusterIdentity,
+  { clusterId, controllers }: Pick<ClusterIdentity, "clusterId" | "controllers">,
 ) =>
   groupByCluster(backups).filter((group) =>
     group.some((each) =>
@@ -39,6 +47,63 @@ export const listClustersOfFile = <T extends StoredBackup>(
         : each.clusterId === toBackupClusterId(clusterId),
     ),
   );
+
+/** Refuses to choose between backups. Each side has the reason for which it may be the right one. */
+export function refuseToChoose(
+  message: string,
+  sides: readonly (readonly [backup: Pick<StoredBackup, "name" | "place">, reason: string])[],
+): Known<never> {
+  const details = formatConflict({
+    subject: "backup",
+    sides: sides.map(([{ name, place }, description]) => ({
+      id: place,
+      description,
+      instead: `to choose it, add --backup ${shellQuote(name)}`,
+    })),
+  });
+  return fail("restore-conflict", message, { details, hint: "choose one with --backup NAME; --yes does not choose" });
+}
+
+type Group = readonly ParsedBackup<{ name: string; stored: StoredBackup }>[];
+
+const isOfAny = (ids: readonly string[], { clusterId }: Group[number]): boolean =>
+  ids.some((id) => toBackupClusterId(id) === clusterId);
+
+/** Checks the newest backup of the cluster that was found against the store and the other clusters at the destination. */
+function checkIdentity(
+  newest: Group[number],
+  backups: readonly StoredBackup[],
+  { clusterId, isReported, likelyIds, otherIds, controllers }: ClusterIdentity,
+): Known<readonly string[]> {
+  const describe = ({ clusterId: id, hostname, at }: Group[number]): string => `${hostname} of cluster ${id} at ${at}`;
+  if (isReported) return ok([]);
+  if (clusterId === undefined && likelyIds.length === 0)
+    return ok(["your store has no cluster ID for these machines, so the backup was matched by its names alone"]);
+  if (clusterId === undefined) {
+    const known = likelyIds.map(toBackupClusterId).join(", ");
+    return isOfAny(likelyIds, newest)
+      ? ok([])
+      : refuseToChoose(
+          `no backup was found of the cluster that your store has with this name and endpoint (${known}); check the file's backup destination`,
+          [[newest.file.stored, `made by ${describe(newest)}, which may be ANOTHER SITE`]],
+        );
+  }
+  const namesakes = listClustersOfFile(backups, { clusterId: undefined, controllers })
+    .flatMap((group) => group.slice(0, 1))
+    .filter((each) => !isOfAny([clusterId, ...otherIds], each));
+  const newer = namesakes.filter(({ atMs }) => atMs > newest.atMs);
+  if (newer.length === 0)
+    return ok(
+      namesakes.map((each) => `not used: another cluster with these names was last backed up by ${describe(each)}`),
+    );
+  return refuseToChoose("your store may be out of date: another cluster with these names has a newer backup", [
+    [newest.file.stored, `made by ${describe(newest)}, the cluster in your store`],
+    ...newer.map(
+      (each) =>
+        [each.file.stored, `made by ${describe(each)}, which is another site or this one created again`] as const,
+    ),
+  ]);
+}
 
 export function chooseBackups<T extends StoredBackup>(
   backups: readonly T[],
@@ -69,19 +134,34 @@ export function chooseBackups<T extends StoredBackup>(
     );
   }
   const future = own.filter(({ atMs }) => isInTheFuture(atMs, nowMs));
-  if (future.length === own.length)
+  const present = own.filter((each) => !future.includes(each));
+  const [[highest], [newest]] = [own, present];
+  if (highest === undefined || newest === undefined)
     return refuse("every backup of this cluster is dated in the future by this computer's clock", own);
+  if (highest !== newest) {
+    return refuseToChoose("a clock was or is wrong, so it is unknown which backup is the newest", [
+      [highest.file.stored, `dated ${highest.at}, in the future by this computer's clock`],
+      [newest.file.stored, `dated ${newest.at}, the newest of the others`],
+    ]);
+  }
+  const warnings = checkIdentity(newest, backups, identity);
+  if (!warnings.ok) return warnings;
+  // Each of these has been followed by a backup with a plausible date.
+  const passedOver = future.map(
+    ({ file }) => `${file.name} is dated in the future by this computer's clock, so only --backup selects it`,
+  );
   return ok({
-    candidates: own.flatMap((each) => (future.includes(each) ? [] : each.file.stored)),
-    warnings: [
-      ...new Set(
-        future.map(
-          ({ file }) => `${file.name} is dated in the future by this computer's clock, so only --backup selects it`,
-        ),
-      ),
-      ...(identity.clusterId === undefined
-        ? ["your store has no cluster ID for these machines, so the backup was matched by its names alone"]
-        : []),
-    ],
+    candidates: present.map(({ file }) => file.stored),
+    warnings: [...new Set(passedOver), ...warnings.value],
   });
+}
+
+/** Lists the controllers that have backed the cluster up since the backup of this name. */
+export function listLaterHostnames(backups: readonly StoredBackup[], name: string): readonly string[] {
+  const group = groupByCluster(backups).find((each) => each.some(({ file }) => file.name === name)) ?? [];
+  const later = group.slice(
+    0,
+    group.findIndex(({ file }) => file.name === name),
+  );
+  return [...new Set(later.map(({ hostname }) => hostname))];
 }

@@ -21,7 +21,20 @@ import {
 export function withRestoredReplacements(request: ApplyRequest, machines: readonly InspectedMachine[]): ApplyRequest {
   if (request.restore === undefined) return request;
   const added = machines.flatMap(({ status, machine }) => (status.bootstrapped ? [] : machine.name.toLowerCase()));
-  return { ...request, replace: new Set([...request.replace, ...added]) };
+  const presumedLost = new Set(added.filter((name) => !request.replace.has(name)));
+  return {
+    ...request,
+    replace: new Set([...request.replace, ...added]),
+    restore: { ...request.restore, presumedLost },
+  };
+}
+
+/** Refuses to reset a machine that has survived, with data that is newer than its copies, unless `--replace` names it. */
+export function lintSurvivor({ restore, command }: ApplyRequest, name: string): readonly Finding[] {
+  if (restore?.presumedLost?.has(name.toLowerCase()) !== true) return [];
+  const message = `the old ${name} is still running, with newer data than any backup, but the file has another machine in its place`;
+  const hint = "to keep it, put its address and mac back into the file";
+  return [planProblem("alive", message, hint, `to reset and replace it: ${command} --replace ${name}`)];
 }
 
 /** Refuses a restore over a controller that has data, and a run without `--restore` in the middle of a restore. */
@@ -71,7 +84,8 @@ export function lintRestore({ restore, request, cluster, machines, founder }: Cl
       planProblem("other-cluster", message, "choose another backup with --backup, or run `cctl reset` on them"),
     );
   }
-  return [...problems, ...lintOldControllers(restore, request)];
+  const survivors = restore.runningWorkers.flatMap((worker) => lintSurvivor(request, worker.name));
+  return [...problems, ...survivors, ...lintOldControllers(restore, request)];
 }
 
 function lintOldControllers({ oldControllers }: PlannedRestore, request: ApplyRequest): readonly Finding[] {
@@ -89,7 +103,7 @@ function lintOldControllers({ oldControllers }: PlannedRestore, request: ApplyRe
 }
 
 /** Lists the backup's Nodes that are not controllers, whose Nodes the restore itself deletes. */
-export function listBackedUpWorkers({ backup: { manifest } }: PlannedRestore): readonly string[] {
+export function listBackedUpWorkers({ backup: { manifest } }: Pick<PlannedRestore, "backup">): readonly string[] {
   const controllers = new Set(manifest.controllers.map(({ name }) => name.toLowerCase()));
   return (manifest.nodes ?? []).filter((name) => !controllers.has(name));
 }
