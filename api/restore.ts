@@ -63,6 +63,8 @@ export interface RestoreAnswer {
   readonly k0s?: K0sChange;
   readonly lost: readonly string[];
   readonly kept: readonly string[];
+  /** The fields in which the node's document differs from the backup's. Absent if there are none. */
+  readonly documentChanges?: readonly string[];
   /** Where the backup disagrees with the document or with a disk. Absent if it does not. */
   readonly conflicts?: readonly RestoreConflict[];
   readonly warnings: readonly string[];
@@ -125,7 +127,10 @@ export interface PrepareRestoreBody {
   };
 }
 
-export type PrepareRestoreAnswer = Pick<RestoreAnswer, "k0s" | "lost" | "conflicts" | "warnings" | "former">;
+export type PrepareRestoreAnswer = Pick<
+  RestoreAnswer,
+  "k0s" | "lost" | "documentChanges" | "conflicts" | "warnings" | "former"
+>;
 
 /** The backup that a first boot waits for, or has restored. */
 export interface AwaitedRestore {

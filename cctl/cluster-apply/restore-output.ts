@@ -28,6 +28,7 @@ export function formatRestore(plan: ClusterPlan): readonly string[] {
     ].map((line) => escapeControlChars(line)),
     ...formatK0sChange(preview.ok ? preview.value.k0s : undefined, "  "),
     ...formatRestoreComparison({
+      documentChanges: preview.ok ? preview.value.documentChanges : [],
       lost: [`every change to the cluster's objects since ${at}`, ...(preview.ok ? preview.value.lost : [])],
     }),
     ...formatPlanSection("old controllers that must be powered off", toCheck),
@@ -109,6 +110,7 @@ export const toRestoreJson = (plan: ClusterPlan, restore: PlannedRestore): objec
   clusterID: restore.backup.manifest.cluster.id,
   ...(restore.preview.ok && restore.preview.value.k0s && { k0s: restore.preview.value.k0s }),
   lost: restore.preview.ok ? restore.preview.value.lost : [],
+  ...(restore.preview.ok && { documentChanges: restore.preview.value.documentChanges }),
   oldControllers: restore.oldControllers,
   warnings: listRestoreWarnings(plan, restore),
 });

@@ -33,7 +33,7 @@ export const addressMessages = {
     problem(
       "conflict",
       `the node's address ${entry} is inside ${name} ${range}`,
-      "use an address outside that range, or choose another range for the cluster",
+      "use an address outside that range; only a new cluster can take another range",
     ),
   withOverlay: (): ValidationProblem =>
     problem(

@@ -152,7 +152,7 @@ function lintRanges(document: Document, facts: MachineFacts): Finding[] {
           "range-overlap",
           `network.${field}`,
           `'${cluster}' overlaps ${what} (${range})`,
-          "choose another range for the cluster",
+          "change this machine's network; only a new cluster can take another range, not one that is restored or joined",
         ),
       );
     }

@@ -250,7 +250,7 @@ export const PLANNING_FINDING_CODES = {
   },
   "range-overlap": {
     meaning: "the pod or service range overlaps the node's own network, gateway or DNS server",
-    hint: "choose another podCIDR or serviceCIDR",
+    hint: "change the machine's network; only a new cluster can take another podCIDR or serviceCIDR",
   },
   "overlay-swallows": {
     meaning: "an allowedIPs range routes addresses into the tunnel that must stay outside it",

@@ -17,7 +17,8 @@ import { readNetwork } from "../../provision/network/read.ts";
 import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
-import { lintRestoreFixedSettings, listResourcesLostByRestore } from "./datastore/removals.ts";
+import { lintRestoreFixedSettings } from "./datastore/fixed-settings.ts";
+import { listResourcesLostByRestore, toDocumentFields } from "./datastore/removals.ts";
 import { findReachableStaleControllers } from "./datastore/stale-controllers.ts";
 import { type RestoreAddressInput, lintPinnedAddresses } from "./lint-addresses.ts";
 import type { PlannedRestore, RestoreDependencies } from "./model.ts";
@@ -65,6 +66,7 @@ export async function previewRestore(
   return ok({
     ...versions.value,
     lost: removals.lost,
+    ...toDocumentFields(removals),
     warnings: [...versions.value.warnings, ...removals.warnings, ...pinned.value.map(formatFinding)],
     former: former.value.map((each) => ({ ...each, isAnswering: responding.includes(each) })),
   });

@@ -21,7 +21,8 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 import { findReachableStaleControllers } from "./datastore/stale-controllers.ts";
 import { isK0sDataOnDataDisk, lintRestore } from "../../provision/first-boot/restore-plan.ts";
 import { readRestoreContents } from "./secret-content.ts";
-import { lintRestoreFixedSettings, listResourcesLostByRestore } from "./datastore/removals.ts";
+import { lintRestoreFixedSettings } from "./datastore/fixed-settings.ts";
+import { listResourcesLostByRestore } from "./datastore/removals.ts";
 import { listUnknownManifestStacks } from "./datastore/stacks.ts";
 import { readCniHandoverFromBackup } from "../../state/backup-database.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
@@ -232,6 +233,8 @@ async function inspectBeforeFirstBoot(
   if (!planned.ok) return planned;
   const { plan } = planned.value;
   if (hasErrors(plan.findings)) {
+    if (plan.findings.some(({ code }) => code === "range-overlap"))
+      return unfitFailure(plan.findings, "connect the machine to a network outside the cluster's ranges");
     const isOldClusterSeen = plan.findings.some(({ code }) => OLD_CLUSTER_CODES.includes(code ?? ""));
     return unfitFailure(
       plan.findings,

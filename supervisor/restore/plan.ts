@@ -5,6 +5,7 @@ import type { RestoreAnswer } from "../../api/restore.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { isK0sDataOnDataDisk } from "../../provision/first-boot/restore-plan.ts";
+import { toDocumentFields } from "./datastore/removals.ts";
 import type { PlannedRestore } from "./model.ts";
 import { RESTORE_WORKLOAD_TIMEOUT_MS } from "./progress.ts";
 
@@ -51,6 +52,8 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
         `any k0s datastore, certificates and manifests left in ${K0S_DATA_DIR} or on its data disk`,
       ),
     ],
+    // The document of a node in service is the newer one.
+    ...toDocumentFields(isInService ? { ...removals, conflicts: [] } : removals),
     kept: isInService
       ? [
           "the node's document, secrets, claim and disks",

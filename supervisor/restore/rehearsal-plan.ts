@@ -93,5 +93,8 @@ export function toRehearsal(
     ...(volumes && { volumes: volumes.map(({ path }) => path) }),
   };
   const restored = { ...planned.restored, controllers, former: [], rehearsal };
-  return { ...planned, restored, responding: [], ...(rehearsal.copies && { volumeScope }) };
+  // The document of a rehearsal differs on purpose, and never has the backup's settings.
+  const conflicts = planned.removals.conflicts.filter(({ subject }) => !subject.startsWith("backup."));
+  const removals = { ...planned.removals, conflicts, documentChanges: [] };
+  return { ...planned, restored, removals, responding: [], ...(rehearsal.copies && { volumeScope }) };
 }

@@ -1,7 +1,10 @@
 import { expect, test } from "bun:test";
 import type { Document } from "../../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../../config/load.ts";
-import { type RestoreDocumentComparison, lintRestoreFixedSettings, listResourcesLostByRestore } from "./removals.ts";
+import { type RestoreDocumentComparison, listResourcesLostByRestore } from "./removals.ts";
+import { generateBackupKeyPair } from "../../../test/support/sample-backup.ts";
+
+const { recipient } = await generateBackupKeyPair();
 
 function documentWith(fields: object): Document {
   const { document, findings } = parseDocument(JSON.stringify({ role: "single", ...fields }), {
@@ -36,7 +39,12 @@ const compare = (before: object, after: object, overrides: Partial<RestoreDocume
 
 test("removes nothing if the document is unchanged", () => {
   const fields = { addons: [addon("db")], manifests: [stack("site", "a")] };
-  expect(compare(fields, fields, { addons: ["db"] })).toEqual({ lost: [], warnings: [] });
+  expect(compare(fields, fields, { addons: ["db"] })).toEqual({
+    lost: [],
+    warnings: [],
+    conflicts: [],
+    documentChanges: [],
+  });
 });
 
 test("lists add-ons that are dropped or changed, including those that only the cluster had", () => {
@@ -51,7 +59,8 @@ test("lists add-ons that are dropped or changed, including those that only the c
 
 test("lists each object that a stack loses, and warns that a dropped stack keeps its objects", () => {
   const before = { manifests: [stack("site", "a", "b"), stack("old", "c")] };
-  expect(compare(before, { manifests: [stack("site", "a"), stack("new", "d")] })).toEqual({
+  expect(compare(before, { manifests: [stack("site", "a"), stack("new", "d")] })).toMatchObject({
+    conflicts: [{ subject: "manifests.site" }],
     lost: ["ConfigMap/apps/b: not in the document's stack site, so k0s deletes them"],
     warnings: [
       expect.stringContaining("stack new is not in the backup's"),
@@ -62,7 +71,8 @@ test("lists each object that a stack loses, and warns that a dropped stack keeps
 
 test("reports no loss for a handed-over stack, regardless of the document", () => {
   for (const after of [{}, { manifests: [stack("cni", "a")] }])
-    expect(compare({ manifests: [stack("cni", "a", "b")] }, after, { handedOver: "cni" })).toEqual({
+    expect(compare({ manifests: [stack("cni", "a", "b")] }, after, { handedOver: "cni" })).toMatchObject({
+      conflicts: [],
       lost: [],
       warnings: [],
     });
@@ -77,18 +87,45 @@ test("lists the components that k0s.patch removes", () => {
   ]);
 });
 
-test("reports a different CNI as an error, even if k0s.patch sets it", () => {
-  const patched = documentWith({ k0s: { patch: { spec: { network: { provider: "calico" } } } } });
-  expect(lintRestoreFixedSettings(documentWith({}), patched)).toMatchObject([
-    { severity: "error", path: "network.cni" },
+test("needs a choice for an add-on that is missing or older, but not for a newer one", () => {
+  const before = { addons: [addon("db", "16.4.0"), addon("web", "1.9.0"), addon("cache")] };
+  const { conflicts, documentChanges } = compare(before, { addons: [addon("db", "12.1.0"), addon("web", "1.10.0")] });
+  expect(conflicts).toMatchObject([
+    {
+      subject: "addons.db",
+      sides: [
+        { id: "backup", instead: expect.stringContaining("16.4.0") },
+        { id: "file", description: expect.stringContaining("12.1.0") },
+      ],
+    },
+    { subject: "addons.cache" },
   ]);
-  expect(lintRestoreFixedSettings(documentWith({ network: { cni: "calico" } }), patched)).toEqual([]);
+  expect(documentChanges).toEqual([
+    'addons[db].version: "16.4.0" → "12.1.0"',
+    'addons[web].version: "1.9.0" → "1.10.0"',
+    "addons[cache]: removed",
+  ]);
 });
 
-test("reports a different kubelet directory as an error", () => {
-  const standard = documentWith({ cluster: { kubeletDirectory: "/var/lib/kubelet" } });
-  const error = { severity: "error", path: "cluster.kubeletDirectory" };
-  expect(lintRestoreFixedSettings(standard, documentWith({}))).toMatchObject([error]);
-  expect(lintRestoreFixedSettings(documentWith({}), standard)).toMatchObject([error]);
-  expect(lintRestoreFixedSettings(standard, standard)).toEqual([]);
+const backingUp = (volumes?: object, secretAccessKey = "first-secret") => ({
+  volumes: {},
+  backup: {
+    enabled: true,
+    recipients: [recipient],
+    s3: { endpoint: "https://s3.test", bucket: "shop", accessKeyId: "id", secretAccessKey },
+    volumes,
+  },
+});
+
+test("needs a choice if the document would leave copies unrestored", () => {
+  const before = backingUp({ directories: ["/var/lib/shop"] });
+  expect(compare(before, backingUp()).conflicts).toMatchObject([{ subject: "backup.volumes" }]);
+  expect(compare(before, backingUp({})).conflicts).toMatchObject([{ subject: "backup.volumes.directories" }]);
+  expect(compare(backingUp({}), before).conflicts).toEqual([]);
+});
+
+test("shows neither a changed secret nor its fingerprint", () => {
+  expect(compare(backingUp(), backingUp(undefined, "second-secret")).documentChanges).toEqual([
+    "backup.s3.secretAccessKey: changed",
+  ]);
 });

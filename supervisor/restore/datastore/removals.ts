@@ -2,14 +2,15 @@
  * Lists what k0s will delete from the restored data because the node's document differs from the backup's. This file is
  * pure.
  */
+import type { RestoreConflict } from "../../../api/restore-conflict.ts";
+import type { RestoreAnswer } from "../../../api/restore.ts";
 import type { Document, ManifestStack } from "../../../config/document.ts";
-import { kubeletDirectoryOf } from "../../../config/kubelet-directory.ts";
 import { getValueAtPath } from "../../../config/path.ts";
 import { buildClusterConfig } from "../../../k0s/cluster-config.ts";
 import { hasUnknownContent, type SecretContents, valuesFromField } from "../../../config/secret-content.ts";
 import { parseManifestObjects, formatObjectName } from "../../../k0s/objects/batch.ts";
 import { VOLUMES_STACK, listManifestStacks } from "../../../k0s/volumes/render.ts";
-import type { Finding } from "../../../lib/core/finding.ts";
+import { createDocumentConflict, findUnrestoredVolumes, isDowngrade, listDocumentChanges } from "./stale-document.ts";
 
 export interface RestoreDocumentComparison {
   /** The document in the backup. It is undefined if this release cannot parse it. */
@@ -31,7 +32,13 @@ export interface RestoreDocumentComparison {
 export interface ResourcesLostByRestore {
   readonly lost: readonly string[];
   readonly warnings: readonly string[];
+  /** The differences that suggest a document which is older than the backup. */
+  readonly conflicts: readonly RestoreConflict[];
+  /** Every difference from the backup's document. */
+  readonly documentChanges: readonly string[];
 }
+
+type Removals = Omit<ResourcesLostByRestore, "documentChanges">;
 
 const specAt = (document: Document | undefined, ...path: readonly string[]): unknown =>
   document === undefined ? undefined : getValueAtPath(buildClusterConfig(document, {}), ["spec", ...path]);
@@ -43,22 +50,37 @@ function namedAt(document: Document | undefined, ...path: readonly string[]): Re
   );
 }
 
-function addonRemovals({ before, after, contents, addons }: RestoreDocumentComparison): readonly string[] {
+function addonRemovals({ before, after, contents, addons }: RestoreDocumentComparison): Omit<Removals, "warnings"> {
   const old = namedAt(before, "extensions", "helm", "charts");
   const wanted = namedAt(after, "extensions", "helm", "charts");
-  return [...new Set([...old.keys(), ...addons])].flatMap((name) => {
-    if (!wanted.has(name))
-      return [`add-on ${name} and its volume claims: the add-on is not in the document, so k0s uninstalls it`];
+  const lost: string[] = [];
+  const conflicts: RestoreConflict[] = [];
+  for (const name of new Set([...old.keys(), ...addons])) {
+    const addConflict = (ofFile: string, ofBackup: string, edit: string): void =>
+      void conflicts.push(createDocumentConflict(`addons.${name}`, ofFile, ofBackup, edit));
+    if (!wanted.has(name)) {
+      lost.push(`add-on ${name} and its volume claims: the add-on is not in the document, so k0s uninstalls it`);
+      addConflict("k0s uninstalls it WITH ITS VOLUME CLAIMS", "the add-on is installed", "add it to the file");
+      continue;
+    }
     const hasNewSecrets = contents?.before.get(valuesFromField(name)) !== contents?.after.get(valuesFromField(name));
     const changed = ["chartname", "version", "values"].filter(
       (key) =>
         (key === "values" && hasNewSecrets) ||
         !Bun.deepEquals(getValueAtPath(old.get(name), [key]), getValueAtPath(wanted.get(name), [key])),
     );
-    if (changed.length === 0) return [];
+    if (changed.length === 0) continue;
     const fields = changed.join(" and ").replace("chartname", "chart");
-    return [`objects of add-on ${name} that are not in its new Helm release: the document changes its ${fields}`];
-  });
+    lost.push(`objects of add-on ${name} that are not in its new Helm release: the document changes its ${fields}`);
+    const [from, to] = [before, after].map((document) => document?.addons.find((each) => each.name === name)?.version);
+    if (isDowngrade(from, to))
+      addConflict(
+        `the OLDER version ${to} runs on that data`,
+        `its data is of version ${from}`,
+        `set its version to ${from}`,
+      );
+  }
+  return { lost, conflicts };
 }
 
 /**
@@ -75,13 +97,7 @@ const objectsOf = (stack: ManifestStack): ReadonlyMap<string, string> =>
       ]),
   );
 
-function stackRemovals({
-  before,
-  after,
-  contents,
-  handedOver,
-  strayStacks,
-}: RestoreDocumentComparison): ResourcesLostByRestore {
+function stackRemovals({ before, after, contents, handedOver, strayStacks }: RestoreDocumentComparison): Removals {
   // Removing the volumes block leaves an empty directory, which matters only if the backup still has the block.
   const lost = strayStacks
     .filter((name) => name !== VOLUMES_STACK || before?.volumes !== undefined)
@@ -90,14 +106,20 @@ function stackRemovals({
         `the objects of stack ${name}: its directory is still on this node, but the stack is not in the document`,
     );
   const warnings: string[] = [];
+  const conflicts: RestoreConflict[] = [];
   for (const stack of listManifestStacks(after, contents?.after).filter(({ name }) => name !== handedOver)) {
     const old = listManifestStacks(before, contents?.before).find(({ name }) => name === stack.name);
     const wanted = objectsOf(stack);
     const pruned = [...(old === undefined || hasUnknownContent(stack) ? [] : objectsOf(old))].flatMap(([id, name]) =>
       wanted.has(id) ? [] : [name],
     );
-    if (pruned.length > 0)
+    if (pruned.length > 0) {
       lost.push(`${pruned.join(", ")}: not in the document's stack ${stack.name}, so k0s deletes them`);
+      const has = `the stack has ${pruned.join(", ")}`;
+      conflicts.push(
+        createDocumentConflict(`manifests.${stack.name}`, "k0s DELETES them", has, "add them to the stack"),
+      );
+    }
     if (old !== undefined) continue;
     warnings.push(
       `stack ${stack.name} is not in the backup's document: k0s applies it, and deletes any other object labeled k0s.k0sproject.io/stack=${stack.name}`,
@@ -109,7 +131,7 @@ function stackRemovals({
       `stack ${name} is not in the document: its objects stay in the cluster, and k0s no longer manages them`,
     );
   }
-  return { lost, warnings };
+  return { lost, warnings, conflicts };
 }
 
 function componentRemovals({ before, after }: RestoreDocumentComparison): readonly string[] {
@@ -125,52 +147,28 @@ function componentRemovals({ before, after }: RestoreDocumentComparison): readon
 }
 
 export function listResourcesLostByRestore(comparison: RestoreDocumentComparison): ResourcesLostByRestore {
-  const stacks = stackRemovals(comparison);
+  const { before, after } = comparison;
+  const [addons, stacks] = [addonRemovals(comparison), stackRemovals(comparison)];
   const unknown =
-    comparison.before === undefined
+    before === undefined
       ? ["every add-on that is not in the document: they cannot be listed because the backup's document cannot be read"]
       : [];
   return {
-    lost: [...unknown, ...addonRemovals(comparison), ...stacks.lost, ...componentRemovals(comparison)],
+    lost: [...unknown, ...addons.lost, ...stacks.lost, ...componentRemovals(comparison)],
     warnings: stacks.warnings,
+    conflicts: [...addons.conflicts, ...stacks.conflicts, ...findUnrestoredVolumes(before, after)],
+    documentChanges: listDocumentChanges(before, after),
   };
 }
 
-/**
- * Reports an error if the document's CNI differs from the backup's. k0s cannot change a cluster's CNI, and would keep
- * the old one or run both.
- */
-function lintRestoreCniChange(before: Document | undefined, after: Document): readonly Finding[] {
-  const [old, wanted] = [before, after].map((document) => specAt(document, "network", "provider"));
-  if (typeof old !== "string" || old === wanted) return [];
-  return [
-    {
-      severity: "error",
-      code: "restore-unfit",
-      path: "network.cni",
-      message: `the backup's cluster uses ${old} but this document uses ${String(wanted)}; a restore cannot change the CNI`,
-      hint: `set network.cni to ${old}`,
-    },
-  ];
-}
-
-/** The backup's storage drivers, and the workers that are still running, use the backup's kubelet directory. */
-function lintRestoreKubeletDirectory(before: Document | undefined, after: Document): readonly Finding[] {
-  const [old, wanted] = [kubeletDirectoryOf(before), kubeletDirectoryOf(after)];
-  if (before === undefined || old === wanted) return [];
-  return [
-    {
-      severity: "error",
-      code: "restore-unfit",
-      path: "cluster.kubeletDirectory",
-      message: `the backup's cluster uses ${old} but this document uses ${wanted}; a restore cannot change the kubelet's directory`,
-      hint: `set cluster.kubeletDirectory to ${old}`,
-    },
-  ];
-}
-
-/** Reports the settings that are fixed when a cluster is created, and differ between the backup and the document. */
-export const lintRestoreFixedSettings = (before: Document | undefined, after: Document): readonly Finding[] => [
-  ...lintRestoreCniChange(before, after),
-  ...lintRestoreKubeletDirectory(before, after),
-];
+/** Returns the fields that a response has only if the documents differ. */
+export const toDocumentFields = ({
+  conflicts,
+  documentChanges,
+}: Pick<ResourcesLostByRestore, "conflicts" | "documentChanges">): Pick<
+  RestoreAnswer,
+  "conflicts" | "documentChanges"
+> => ({
+  ...(conflicts.length > 0 && { conflicts }),
+  ...(documentChanges.length > 0 && { documentChanges }),
+});
