@@ -55,6 +55,14 @@ export interface VolumeCopyOutcome extends VolumeBackupOutcome {
   readonly volumes: readonly BackedUpVolume[];
 }
 
+/** The other machines that had the node's volumes and still claim them, as the node's last run found them. */
+export interface RivalMachines {
+  /** Present if another machine has taken the volumes over. `file` is the record of that at the destination. */
+  readonly replacedBy?: { readonly at: string; readonly file: string };
+  /** The repositories of machines that this one replaced, and that have made a backup since its previous one. */
+  readonly staleRepositories?: readonly string[];
+}
+
 /** The node's volumes and their backups, as `volumeBackup` in `GET /v1/node`. */
 export interface VolumeBackupStatus {
   /** In UTC unless it names a zone. Absent if the node's document does not back up volumes. */
@@ -72,6 +80,7 @@ export interface VolumeBackupStatus {
   /** When a backup started that is still running or was interrupted. */
   readonly unfinishedSince?: string;
   readonly lastCheck?: VolumeBackupOutcome;
+  readonly rivals?: RivalMachines;
   /** Present if the last backup failed, one is overdue, a check found damage, or the volumes cannot be listed. */
   readonly problem?: string;
 }

@@ -120,6 +120,7 @@ export interface RestoreVolumeBody extends VolumeSnapshotsBody {
   /** NAMESPACE/CLAIM, or the path of a volume or a named directory. */
   readonly target: string;
   readonly snapshot?: string | undefined;
+  readonly prefer?: RestorePreferences | undefined;
   readonly overwrite?: boolean | undefined;
   readonly empty?: boolean | undefined;
   /** Lets a dry run plan the restore of a volume that pods still use. A real restore ignores it. */

@@ -86,6 +86,8 @@ export type StateMetadataKey =
   /** The name and password of the node's restic repository, and its copies (supervisor/volume-backup/records.ts). */
   | "volume-repository"
   | "volume-backups"
+  /** The machines whose volumes this one has taken over (supervisor/volume-backup/takeovers.ts). */
+  | "volume-takeover"
   /** The directories whose staged copies may still exist (supervisor/volume-backup/stage-cleanup.ts). */
   | "volume-stages"
   /**

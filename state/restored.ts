@@ -68,6 +68,8 @@ export interface ClusterDataTimestamps {
   readonly sinceMs: number;
   /** Present only once a restore onto this node can no longer be rolled back. */
   readonly restore?: { readonly atMs: number; readonly backupAtMs: number };
+  /** The time of the restore that unfencing overruled. Older releases did not record it. */
+  readonly overruledAtMs?: number;
 }
 
 /** Returns the timestamps of this node's cluster data, or undefined until the node is in service. */
@@ -95,8 +97,12 @@ export function recordRestoreTime(meta: Pick<KeyValueRepository, "get" | "set">,
   );
 }
 
-export const recordUnfenceTime = (meta: Pick<KeyValueRepository, "get" | "set">, sinceMs: number): void =>
-  meta.set(
-    "data-dates",
-    JSON.stringify({ ...readClusterDataTimestamps(meta), sinceMs } satisfies ClusterDataTimestamps),
-  );
+/** Records the time of an unfencing. Regardless of the clock, it is not before the restore that it overrules. */
+export function recordUnfenceTime(
+  meta: Pick<KeyValueRepository, "get" | "set">,
+  nowMs: number,
+  overruledAtMs: number,
+): void {
+  const dates = { ...readClusterDataTimestamps(meta), sinceMs: Math.max(nowMs, overruledAtMs), overruledAtMs };
+  meta.set("data-dates", JSON.stringify(dates satisfies ClusterDataTimestamps));
+}

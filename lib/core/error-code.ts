@@ -109,6 +109,7 @@ export type ListedCode =
   | "facts"
   | "failed-before"
   | "failed-elsewhere"
+  | "fenced"
   | "file"
   | "firewall"
   | "firewall-members"

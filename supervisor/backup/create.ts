@@ -26,6 +26,7 @@ import type { RereadablePayload } from "../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { OperationHandle } from "../../state/runner.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
+import { findBackupFence } from "../node/fence-file.ts";
 import { collectBackupContent, type PreBackupMetadata } from "./gather.ts";
 import { checkBackupStagingSpace } from "./check-space.ts";
 import {
@@ -87,8 +88,8 @@ export async function createBackupWithinOperation(
 }
 
 /**
- * Plans a backup without changing anything. `error.code` is `not-in-service`, `not-a-controller`, `not-scheduled`,
- * `no-recipients`, or the code of a file error.
+ * Plans a backup without changing anything. `error.code` is `not-in-service`, `not-a-controller`, `fenced`,
+ * `not-scheduled`, `no-recipients`, or the code of a file error.
  */
 export async function planBackup(
   ports: BackupDependencies,
@@ -103,6 +104,8 @@ export async function planBackup(
   const { role, backup } = document;
   if (role === "worker")
     return fail("not-a-controller", "a worker has no control plane to back up; run the backup on a controller");
+  const fence = await findBackupFence(ports);
+  if (fence !== undefined) return err(fence);
   if (isScheduled && backup === undefined) {
     return fail("not-scheduled", "scheduled backups are not enabled in the document", {
       hint: "set backup.enabled: true",

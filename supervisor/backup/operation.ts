@@ -18,6 +18,7 @@ import type { BackupDependencies } from "./model.ts";
 import { recordBackupFailure } from "./records.ts";
 import { requestVolumeTask } from "./volume-requests.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
+import { findBackupFence } from "../node/fence-file.ts";
 
 /** How long a scheduled backup waits for other operations to finish and for k0s to start. */
 export const SCHEDULED_BACKUP_MAX_WAIT_MS = 60 * 60_000;
@@ -87,7 +88,8 @@ async function backUpControlPlane(ports: BackupDependencies, signal: AbortSignal
   const deadlineMs = host.clock.monotonicMs() + SCHEDULED_BACKUP_MAX_WAIT_MS;
   for (;;) {
     const isPastDeadline = host.clock.monotonicMs() >= deadlineMs;
-    if (isPastDeadline || (await isReady())) {
+    // The k0s of a fenced node never starts, and the plan says why.
+    if (isPastDeadline || (await findBackupFence(ports)) !== undefined || (await isReady())) {
       const plan = await planBackup({ ...ports, signal }, { isScheduled: true });
       if (!plan.ok) return recordStartFailure(ports, plan.error);
       const started = startBackupOperation(ports, plan.value, { kind: "document" });

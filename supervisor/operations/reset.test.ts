@@ -14,7 +14,7 @@ import { fakeK0s, k0sError, type K0sOverrides } from "../../test/support/fake-k0
 import { controlPlaneOf } from "../../test/support/fake-k0s/control-plane.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { peerControllersFilePath } from "../../k0s/cluster/known-controllers.ts";
-import { fenceFilePath } from "../restore/fence.ts";
+import { fenceFilePath } from "../node/fence-file.ts";
 import { executeReset } from "./reset.ts";
 import { isResetInProgress, readResetIntent, writeResetIntent } from "../node/reset-files.ts";
 
@@ -146,7 +146,7 @@ describe("a reset", () => {
     const { run, host, state } = await setUpReset({ role: "controller", k0s }, { mayDestroyCluster: true });
     await host.systemd.stop("k0scontroller.service");
     for (const path of [fenceFilePath(paths), peerControllersFilePath(paths)]) host.put(path, "");
-    recordUnfenceTime(state.meta, 5);
+    recordUnfenceTime(state.meta, 5, 4);
     expect([await run(), host.paths(`${paths.stateDir}/state`), state.meta.get("data-dates")]).toEqual([
       0,
       [],

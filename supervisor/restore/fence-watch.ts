@@ -11,7 +11,8 @@ import { isK0sDataOnDataDisk } from "../../provision/first-boot/restore-plan.ts"
 import { stopK0sController } from "./datastore/swap.ts";
 import { readRestoreRecord } from "../../state/restored.ts";
 import { type RestorePeerChecker, createRestorePeerChecker } from "./peer-check.ts";
-import { type FencingDependencies, formatFenceReason, unfenceController, readControllerFenceFile } from "./fence.ts";
+import { type FencingDependencies, formatFenceReason, unfenceController } from "./fence.ts";
+import { readControllerFenceFile } from "../node/fence-file.ts";
 import { type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 /** This interval is usually shorter than the time k0s needs from its start to a quorum. */

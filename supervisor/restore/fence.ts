@@ -2,40 +2,22 @@
  * Fences a controller whose cluster was restored on another node. The fence is a single file, which
  * /usr/lib/corium/may-start checks before k0s starts.
  */
-import { z } from "zod";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
-import { parseJson } from "../../lib/core/json.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { runInSequence } from "./datastore/run-in-sequence.ts";
 import { renameIfExists, startK0sController, type DatastoreSwapDependencies } from "./datastore/swap.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { recordUnfenceTime } from "../../state/restored.ts";
+import { type FenceOrder, fenceFilePath, readControllerFenceFile } from "../node/fence-file.ts";
 import { recordWatcherEvents } from "../node/watch-loop.ts";
 
 export interface FencingDependencies extends DatastoreSwapDependencies {
   readonly state: Pick<NodeStateStore, "meta" | "baseline" | "operations" | "events">;
 }
 
-const fenceOrderSchema = z.object({ by: z.string(), restoredAtMs: z.number() });
-type FenceOrder = z.infer<typeof fenceOrderSchema>;
 type StepResult = Promise<Result<void, AppError>>;
 
-export const fenceFilePath = ({ stateDir }: DatastoreSwapDependencies["paths"]): string =>
-  `${stateDir}/state/stood-down`;
 const asidePath = (paths: DatastoreSwapDependencies["paths"]): string => `${fenceFilePath(paths)}-aside`;
-
-/**
- * Returns undefined if this controller is not fenced. As for the k0s unit, only the existence of the file matters, not
- * its content.
- */
-export async function readControllerFenceFile({
-  host,
-  paths,
-}: DatastoreSwapDependencies): Promise<FenceOrder | undefined> {
-  const text = await host.files.readText(fenceFilePath(paths));
-  if (!text.ok) return undefined;
-  return fenceOrderSchema.safeParse(parseJson(text.value)).data ?? { by: "another node", restoredAtMs: 0 };
-}
 
 export const formatFenceReason = ({ by, restoredAtMs }: FenceOrder): string =>
   `the cluster was restored on ${by} at ${new Date(restoredAtMs).toISOString()}, so this controller is fenced (k0s is blocked and its data is untouched)`;
@@ -59,7 +41,7 @@ export async function unfenceController(node: FencingDependencies, requesterName
   const { host, paths, state } = node;
   const order = await readControllerFenceFile(node);
   if (order === undefined) return fail("not-stood-down", "this node is not fenced; nothing was changed");
-  recordUnfenceTime(state.meta, Math.max(host.clock.nowMs(), order.restoredAtMs));
+  recordUnfenceTime(state.meta, host.clock.nowMs(), order.restoredAtMs);
   const released = await host.files.remove(fenceFilePath(paths));
   if (!released.ok) return released;
   const message = `${requesterName} unfenced this controller, overruling the restore on ${order.by}: k0s resumes with its pre-restore data`;

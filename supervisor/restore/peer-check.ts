@@ -24,7 +24,8 @@ import {
   verifyRestorePeerMessage,
 } from "./peer-message.ts";
 import { peerControllersFilePath } from "../../k0s/cluster/known-controllers.ts";
-import { type FencingDependencies, readControllerFenceFile, fenceController } from "./fence.ts";
+import { readControllerFenceFile } from "../node/fence-file.ts";
+import { type FencingDependencies, fenceController } from "./fence.ts";
 
 /**
  * All peers are contacted in parallel, so a powered-off controller delays another controller's k0s start by at most

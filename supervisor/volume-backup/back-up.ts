@@ -30,6 +30,7 @@ import { isExcluded, resolveSourceSettings } from "./settings.ts";
 import { type BackupSource, checkSourcePath, listBackupSources } from "./sources.ts";
 import { recordStage } from "./stage-cleanup.ts";
 import { createStageSpaceCheck } from "./stage-space.ts";
+import { updateSuccession } from "./takeovers.ts";
 
 /** A container that starts during a pause spoils the copy, which is likely soon after a boot or a rollout. */
 const RETRY_DELAY_MS = 20_000;
@@ -99,9 +100,11 @@ async function startRun(task: VolumeTask, own: OwnRepository): Promise<Result<Ru
   if (!existing.ok) return existing;
   const authority = await readClusterCa(task.host, task.document.role);
   const clusterId = authority ? computeClusterId(authority) : undefined;
+  const takenOver = await updateSuccession(task, own, clusterId);
+  if (!takenOver.ok) return takenOver;
   // Somebody who moves the repositories may leave the files with their numbers behind.
   const restored = (readVolumeRestoreRecord(task.state.meta)?.items ?? []).map(({ snapshot }) => snapshot);
-  const known = [existing.value[0], ...restored].map((each) => each?.sequence ?? 0);
+  const known = [takenOver.value, ...[existing.value[0], ...restored].map((each) => each?.sequence ?? 0)];
   const sequence = await takeRunNumber(own.destination, own.name, { clusterId, known });
   if (!sequence.ok) return sequence;
   const tags = [runTagOf(task), ...buildOrderTags(sequence.value, existing.value), ...(task.copy ? [CHANGE_TAG] : [])];
@@ -202,7 +205,9 @@ async function deleteExpired(
 ): Promise<Result<void, AppError>> {
   const errors = attempts.flatMap(({ result }) => (result.ok ? [] : [result.error.code]));
   if (errors.includes("damaged") || (await isRetentionPaused(task))) return ok(undefined);
-  const { held } = readVolumeBackupRecord(task.state, task.location);
+  const { held, rivals } = readVolumeBackupRecord(task.state, task.location);
+  // The copies of a replaced machine may be all that its successor can be restored from.
+  if (rivals?.replacedBy !== undefined) return ok(undefined);
   const policy = { keep: task.settings.keep, runTag: runTagOf(task), held };
   const expired = attempts.flatMap(({ source, result }) => {
     if (result.ok && result.value.isEmpty) return selectEarlierEmptySnapshots(snapshots, source, policy.runTag);

@@ -60,6 +60,12 @@ export function parsePasswordFileName(file: string): { readonly name: string; re
   return name === undefined || node === undefined ? undefined : { name, node };
 }
 
+/** Two clusters may share a name and a destination. */
+export const isOfCluster = (
+  { clusterId }: { readonly clusterId?: string | undefined },
+  wanted: string | undefined,
+): boolean => clusterId === undefined || wanted === undefined || clusterId === wanted;
+
 /** The stage is beside its directory, so that it is on the same filesystem and out of the pods' reach. */
 export const toStagePath = (path: string): string => `${dirname(path)}/${BACKUP_STAGE_NAME}/${basename(path)}`;
 

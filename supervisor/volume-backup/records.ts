@@ -1,7 +1,8 @@
 /** Stores what the node knows about its repository. A reset erases it, and a restore does not bring it back. */
-import type { BackedUpVolume, VolumeBackupOutcome, VolumeCopyOutcome } from "../../api/volume-backup.ts";
+import type { BackedUpVolume, RivalMachines, VolumeBackupOutcome, VolumeCopyOutcome } from "../../api/volume-backup.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { NodeStateStore } from "../../state/open.ts";
+import type { Takeover } from "./succession.ts";
 
 type MetaStore = Pick<NodeStateStore, "meta">;
 
@@ -18,6 +19,15 @@ export const readRepositoryIdentity = ({ meta }: MetaStore): RepositoryIdentity 
 export const recordRepositoryIdentity = ({ meta }: MetaStore, identity: RepositoryIdentity): void =>
   meta.set("volume-repository", JSON.stringify(identity));
 
+/** A restore that did not read the destination records only this much. */
+type OwnTakeover = Takeover | Pick<Takeover, "at" | "nodes">;
+
+export const readOwnTakeover = ({ meta }: MetaStore): OwnTakeover | undefined =>
+  parseJson(meta.get("volume-takeover") ?? "") as OwnTakeover | undefined;
+
+export const recordOwnTakeover = ({ meta }: MetaStore, takeover: OwnTakeover): void =>
+  meta.set("volume-takeover", JSON.stringify(takeover));
+
 export interface VolumeBackupRecord {
   readonly repository?: string;
   /** The password file that was last written and verified. */
@@ -32,6 +42,9 @@ export interface VolumeBackupRecord {
   readonly held?: readonly string[];
   /** What a check found. It stays until a check passes or the repository is replaced. */
   readonly damage?: string | undefined;
+  readonly rivals?: RivalMachines | undefined;
+  /** The time of the last unfencing that a run has acted on. */
+  readonly unfencedAtMs?: number | undefined;
 }
 
 /** Returns an empty record if the stored one is about another destination, where a restore would not look. */

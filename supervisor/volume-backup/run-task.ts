@@ -9,6 +9,7 @@ import { pollUntil } from "../../lib/wait/poll.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { takeVolumeTask, type VolumeTaskRequest } from "../backup/volume-requests.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
+import { findBackupFence } from "../node/fence-file.ts";
 import { backUpVolumes } from "./back-up.ts";
 import { volumeDestinationLocation } from "./destination.ts";
 import { runGuarded } from "./guard.ts";
@@ -79,7 +80,9 @@ export async function runVolumeTask(
   if (task === "backup") updateVolumeBackupRecord(state, plan.value.location, { unfinishedSince: at });
   await removeCheckCaches(ports);
   const run = task === "check" ? checkOwnRepository : backUpVolumes;
-  const result = await runGuarded(host.clock, findObstacle, (stop) =>
+  // A controller may also be fenced in the middle of a run, because both happen soon after a boot.
+  const findStop = async () => (await findObstacle()) ?? (task === "check" ? undefined : findBackupFence(ports));
+  const result = await runGuarded(host.clock, findStop, (stop) =>
     run({ ...ports, ...plan.value, id, copy, signal: stop }),
   );
   const [atMs, kind] = [host.clock.nowMs(), `volume-${task}`];

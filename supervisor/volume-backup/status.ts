@@ -12,6 +12,7 @@ import {
   OVERDUE_GRACE_MS,
 } from "../backup/status.ts";
 import { isVolumeTaskRunning } from "../backup/volume-requests.ts";
+import { findBackupFence } from "../node/fence-file.ts";
 import { readMissingVolumes } from "../volumes/missing.ts";
 import { volumeDestinationLocation } from "./destination.ts";
 import { readVolumeBackupRecord, type VolumeBackupRecord } from "./records.ts";
@@ -39,6 +40,8 @@ export function createVolumeBackupStatusReader(
     appliedAtMs: number,
   ): Promise<string | undefined> {
     const { lastBackup, damage } = record;
+    const fence = await findBackupFence(ports);
+    if (fence !== undefined) return formatErrorOnOneLine(fence);
     if (usableAgeRecipients(recipients).length === 0)
       return `${NO_BACKUP_KEY_ERROR.message}; ${NO_BACKUP_KEY_ERROR.hint}`;
     if (damage !== undefined) return damage;
@@ -58,7 +61,7 @@ export function createVolumeBackupStatusReader(
     if (baseline === undefined) return undefined;
     const backup = document.backup?.volumes && document.backup;
     const record = readVolumeBackupRecord(state, volumeDestinationLocation(document));
-    const { repository, passwordFile, lastBackup, unfinishedSince, lastCheck, volumes = [] } = record;
+    const { repository, passwordFile, lastBackup, unfinishedSince, lastCheck, rivals, volumes = [] } = record;
     const { sources, error } = await listBackupSources(host, document);
     const problem = error ? formatErrorOnOneLine(error) : backup && (await findProblem(backup, record, baseline.atMs));
     const missing = error ? [] : await readMissingVolumes(host, document);
@@ -80,13 +83,27 @@ export function createVolumeBackupStatusReader(
       ...(lastBackup && { lastBackup }),
       ...(unfinishedSince && { unfinishedSince }),
       ...(lastCheck && { lastCheck }),
+      ...(rivals && { rivals }),
       ...(problem && { problem }),
     };
   };
 }
 
 /** Volumes that the document does not back up are no health problem. */
-export const findVolumeBackupProblems = (status: VolumeBackupStatus | null | undefined): readonly HealthProblem[] =>
-  status?.schedule === undefined || status.problem === undefined
-    ? []
-    : [{ code: "volume-backup-failed", cause: status.problem }];
+export function findVolumeBackupProblems(status: VolumeBackupStatus | null | undefined): readonly HealthProblem[] {
+  if (status?.schedule === undefined) return [];
+  const { problem, rivals: { replacedBy, staleRepositories } = {} } = status;
+  const problems: HealthProblem[] = problem === undefined ? [] : [{ code: "volume-backup-failed", cause: problem }];
+  if (replacedBy !== undefined) {
+    problems.push({
+      code: "volumes-taken-over",
+      cause: `another machine took over this one's volumes at ${replacedBy.at}, so this one deletes no old copies`,
+      fix: `power this machine off or reset it; if it is the live one, reset the other, delete ${replacedBy.file} and run \`cctl volume backup NODE\``,
+    });
+  }
+  if (staleRepositories !== undefined) {
+    const cause = `a machine that this one replaced still copies its volumes, to repository ${staleRepositories.join(", ")}`;
+    problems.push({ code: "volumes-copied-twice", cause });
+  }
+  return problems;
+}

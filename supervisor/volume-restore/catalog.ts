@@ -11,15 +11,20 @@ import {
   EMPTY_TAG,
   fromStagePath,
   type GoodCopy,
+  isOfCluster,
   type OrderedSnapshot,
   type RepositoryDependencies,
   selectEmptyCopies,
   selectGoodCopies,
 } from "../volume-backup/model.ts";
+import { openVolumeDestination } from "../volume-backup/destination.ts";
 import { readFutureLimitMs } from "../volume-backup/future-limit.ts";
 import { compareNewestFirst, orderSnapshots } from "../volume-backup/order.ts";
 import { type StoredRepository, listRepositories, openRepository } from "../volume-backup/repositories.ts";
-import { type UnreadableRepository, isOfCluster } from "./select.ts";
+import { readTakeovers } from "../volume-backup/takeovers.ts";
+import type { RestoreHistory } from "./choose-copy.ts";
+import { readRollbacks } from "./rollbacks.ts";
+import type { UnreadableRepository } from "./select.ts";
 
 export interface CopyAccess {
   readonly document: Document;
@@ -28,7 +33,7 @@ export interface CopyAccess {
   readonly passwords: RepositoryPasswords;
 }
 
-export interface Catalog {
+export interface Catalog extends RestoreHistory {
   /** The repositories whose passwords are missing. Nothing is opened until this is empty. */
   readonly locked: readonly LockedRepository[];
   /** The repositories of other clusters that were not opened, because the request did not bring their passwords. */
@@ -38,9 +43,16 @@ export interface Catalog {
   readonly unreadable: readonly UnreadableRepository[];
 }
 
-export const EMPTY_CATALOG: Catalog = { locked: [], otherClusters: [], snapshots: [], unreadable: [] };
+export const EMPTY_CATALOG: Catalog = {
+  locked: [],
+  otherClusters: [],
+  snapshots: [],
+  unreadable: [],
+  takeovers: [],
+  rollbacks: [],
+};
 
-const toSourceDocument = ({ document, cluster }: CopyAccess): Document => ({
+export const toSourceDocument = ({ document, cluster }: Omit<CopyAccess, "passwords">): Document => ({
   ...document,
   cluster: { ...document.cluster, name: cluster },
 });
@@ -57,6 +69,21 @@ export function openRepositoryByName(
   return Promise.resolve(fail("wrong-key", "your backup key does not decrypt its password", { hint }));
 }
 
+const failToRead = (cause: AppError) => fail("volume-restore", "failed to read the backup destination", { cause });
+
+async function readHistory(
+  ports: RepositoryDependencies,
+  access: CopyAccess,
+  clusterId: string | undefined,
+): Promise<Result<RestoreHistory, AppError>> {
+  const destination = await openVolumeDestination(ports, toSourceDocument(access));
+  if (!destination.ok) return destination;
+  const takeovers = await readTakeovers(destination.value, clusterId);
+  if (!takeovers.ok) return takeovers;
+  const rollbacks = await readRollbacks(destination.value, clusterId);
+  return rollbacks.ok ? ok({ takeovers: takeovers.value, rollbacks: rollbacks.value }) : rollbacks;
+}
+
 export async function readCatalog(
   ports: RepositoryDependencies,
   access: CopyAccess,
@@ -64,7 +91,7 @@ export async function readCatalog(
   includesNode: (node: string) => boolean,
 ): Promise<Result<Catalog, AppError>> {
   const listed = await listRepositories(ports, toSourceDocument(access));
-  if (!listed.ok) return fail("volume-restore", "failed to read the backup destination", { cause: listed.error });
+  if (!listed.ok) return failToRead(listed.error);
   const repositories = listed.value.filter(({ node }) => includesNode(node.toLowerCase()));
   const hasPassword = ({ name }: StoredRepository): boolean => Object.hasOwn(access.passwords, name);
   const findOtherCluster = ({ info = { sequence: 0 } }: StoredRepository): string | undefined =>
@@ -78,6 +105,10 @@ export async function readCatalog(
     });
   const locked = closed.filter(({ otherCluster }) => otherCluster === undefined);
   if (locked.length > 0) return ok({ ...EMPTY_CATALOG, locked });
+  const history = await readHistory(ports, access, clusterId);
+  if (!history.ok) return failToRead(history.error);
+  const { takeovers } = history.value;
+  const rollbacks = history.value.rollbacks.filter(({ node }) => includesNode(node));
   const futureLimitMs = await readFutureLimitMs(ports.host);
   const snapshots: VolumeSnapshot[] = [];
   const unreadable: UnreadableRepository[] = [];
@@ -94,7 +125,14 @@ export async function readCatalog(
       unreadable.push({ node: stored.node.toLowerCase(), error, lastSequence, isOfOtherCluster });
     }
   }
-  return ok({ locked, otherClusters: closed, snapshots: snapshots.sort(compareNewestFirst), unreadable });
+  return ok({
+    locked,
+    otherClusters: closed,
+    snapshots: snapshots.sort(compareNewestFirst),
+    unreadable,
+    takeovers,
+    rollbacks,
+  });
 }
 
 const selectCopies = (all: readonly OrderedSnapshot[]) => [...selectGoodCopies(all), ...selectEmptyCopies(all)];

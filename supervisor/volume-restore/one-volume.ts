@@ -8,15 +8,15 @@ import type { Host } from "../../lib/core/ports.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { readPredecessorNames, readVolumeRestoreRecord } from "../../state/volume-restore.ts";
-import type { RepositoryDependencies } from "../volume-backup/model.ts";
+import { type RepositoryDependencies, isOfCluster } from "../volume-backup/model.ts";
 import { readRepositoryIdentity } from "../volume-backup/records.ts";
 import { readMissingVolumes } from "../volumes/missing.ts";
 import { type Catalog, readCatalog } from "./catalog.ts";
+import { type CopyChoice, chooseCopy } from "./choose-copy.ts";
 import { checkTargetWritable, hasExistingData, listIfPresent } from "./put-in-place.ts";
 import {
   type RestoreTarget,
   isNamedDirectory,
-  isOfCluster,
   isSnapshotOf,
   listDoubtsAboutCopy,
   listNamedDirectories,
@@ -27,6 +27,8 @@ import {
 type Ports = RepositoryDependencies & { readonly state: Pick<NodeStateStore, "meta" | "baseline"> };
 
 type OneVolumeRequest = RestoreVolumeBody & { readonly clusterId: string | undefined };
+
+type Choice = CopyChoice & { readonly snapshot: VolumeSnapshot };
 
 const LIST_HINT = "list the copies with `cctl volume snapshots NODE`";
 
@@ -91,10 +93,10 @@ async function findTarget(ports: Ports, document: Document, wanted: string): Pro
 }
 
 /** An ID may name a copy of any claim, machine or cluster. */
-function findNamedSnapshot({ snapshots, unreadable }: Catalog, id: string): Result<VolumeSnapshot, AppError> {
+function findNamedSnapshot({ snapshots, unreadable }: Catalog, id: string): Result<Choice, AppError> {
   const [chosen, other] = snapshots.filter((each) => each.id.startsWith(id));
   if (other !== undefined) return fail("no-backup", `several snapshots start with ${id}`, { hint: LIST_HINT });
-  if (chosen !== undefined) return ok(chosen);
+  if (chosen !== undefined) return ok({ snapshot: chosen, passedOver: [], warnings: [] });
   if (unreadable[0] !== undefined) return err(unreadable[0].error);
   return fail("no-backup", `neither this node nor its predecessors have a snapshot ${id}`, {
     hint: `${LIST_HINT}; to use another node's copy, the claim must be on that node`,
@@ -106,10 +108,12 @@ function findNamedSnapshot({ snapshots, unreadable }: Catalog, id: string): Resu
  * machines, because one of those may be a rehearsal.
  */
 function chooseNewestSnapshot(
-  { snapshots, unreadable }: Catalog,
+  catalog: Catalog,
   target: RestoreTarget,
-  { clusterId, repository }: { readonly clusterId: string | undefined; readonly repository: string | undefined },
-): Result<VolumeSnapshot, AppError> {
+  { clusterId, prefer }: OneVolumeRequest,
+  repository: string | undefined,
+): Result<Choice, AppError> {
+  const { snapshots, unreadable } = catalog;
   const copies = snapshots.filter(
     (each) => each.name === target.name && each.isEmpty !== true && isOfCluster(each, clusterId),
   );
@@ -123,8 +127,11 @@ function chooseNewestSnapshot(
     return fail("other-cluster", "cannot tell which copies are of this cluster", {
       hint: `${LIST_HINT} and pass --snapshot ID`,
     });
-  const newest = ofThisMachine ?? own[0] ?? copies[0];
-  if (newest !== undefined) return ok(newest);
+  const choice = chooseCopy(own[0] ?? copies[0] ?? target, copies, catalog, {
+    prefer,
+    ownRepository: ofThisMachine?.repository,
+  });
+  if (choice.snapshot !== undefined) return ok({ ...choice, snapshot: choice.snapshot });
   return fail("no-backup", `this cluster has no copy of ${target.name} that has files`, {
     hint: `to restore an empty copy, or one of another claim or cluster, ${LIST_HINT} and pass --snapshot ID`,
   });
@@ -167,13 +174,25 @@ export async function planOneVolume(
   if (id !== undefined && otherClusters.length > 0 && !snapshots.some((each) => each.id.startsWith(id)))
     return ok({ locked: otherClusters, items: [], warnings: [] });
   const repository = readRepositoryIdentity(ports.state)?.name;
-  const snapshot =
+  const choice =
     id === undefined
-      ? chooseNewestSnapshot(catalog.value, target, { clusterId, repository })
+      ? chooseNewestSnapshot(catalog.value, target, body, repository)
       : findNamedSnapshot(catalog.value, id);
-  if (!snapshot.ok) return snapshot;
-  const item = { ...target, action: hasData.value ? "overwrite" : "restore", snapshot: snapshot.value } as const;
-  const good = snapshots.filter((each) => each.isEmpty !== true && isOfCluster(each, clusterId));
-  const doubts = listDoubtsAboutCopy(item, id === undefined ? good : []);
-  return ok({ locked, items: [item], warnings: [...describeOrigin(target, snapshot.value), ...doubts] });
+  if (!choice.ok) return choice;
+  const { snapshot, conflict, passedOver } = choice.value;
+  const item = { ...target, action: hasData.value ? "overwrite" : "restore", snapshot } as const;
+  const good = snapshots.filter(
+    (each) => each.isEmpty !== true && isOfCluster(each, clusterId) && !passedOver.includes(each),
+  );
+  const warnings = [
+    ...describeOrigin(target, snapshot),
+    ...choice.value.warnings,
+    ...listDoubtsAboutCopy(item, id === undefined ? good : []),
+  ];
+  // An older cctl shows no conflicts.
+  if (conflict !== undefined && conflict.chosen === undefined)
+    warnings.push(
+      `the right copy is one of ${conflict.sides.map((side) => side.id).join(", ")}; --snapshot ID chooses it`,
+    );
+  return ok({ locked, items: [item], warnings, ...(conflict && { conflicts: [conflict] }) });
 }

@@ -24,6 +24,7 @@ import { restoreError } from "./catalog.ts";
 import { createDownload } from "./download.ts";
 import { listOwnTargets } from "./one-volume.ts";
 import { cleanUpStaging, createEmptyVolume, putInPlace } from "./put-in-place.ts";
+import { recordRollback } from "./rollbacks.ts";
 
 export const VOLUME_RESTORE_UNIT = "corium-volume-restore.service";
 const KIND = "volume-restore";
@@ -89,7 +90,7 @@ export async function runVolumeRestoreJob(ports: Ports & RepositoryDependencies)
 }
 
 async function restoreItem(
-  ports: RepositoryDependencies,
+  ports: Ports & RepositoryDependencies,
   document: Document,
   { item, passwords }: Job,
 ): Promise<Result<void, AppError>> {
@@ -97,7 +98,14 @@ async function restoreItem(
   if (snapshot === undefined) return createEmptyVolume(ports.host, document, item);
   const download = createDownload(ports, { document, cluster: document.cluster.name, passwords }, snapshot);
   const done = await putInPlace(ports.host, document, item, { download, mayOverwrite: action === "overwrite" });
-  return done.ok ? done : err(restoreError(name, snapshot, done.error));
+  if (!done.ok) return err(restoreError(name, snapshot, done.error));
+  const node = ports.state.baseline.get()?.hostname.toLowerCase() ?? "";
+  const recorded = await recordRollback(ports, document, { ...item, node }, snapshot);
+  if (!recorded.ok) {
+    const message = `failed to record the restore of ${name} at the backup destination, so its newest copy may have the discarded data until \`cctl volume backup\` succeeds: ${formatErrorOnOneLine(recorded.error)}`;
+    ports.state.events.add({ atMs: ports.host.clock.nowMs(), kind: KIND, severity: "warning", message });
+  }
+  return done;
 }
 
 async function recoverInterruptedVolumeRestore(ports: Ports): Promise<void> {

@@ -46,14 +46,8 @@ export function listRestoreTargets(
 }
 
 /** A claim that was deleted and created again is another volume, and does not match. */
-export const isSnapshotOf = (target: RestoreTarget, snapshot: VolumeSnapshot): boolean =>
+export const isSnapshotOf = (target: RestoreTarget, snapshot: RestoreTarget): boolean =>
   snapshot.name === target.name && (isNamedDirectory(target) || basename(snapshot.path) === basename(target.path));
-
-/** Two clusters may share a name and a destination. */
-export const isOfCluster = (
-  { clusterId }: { readonly clusterId?: string | undefined },
-  wanted: string | undefined,
-): boolean => clusterId === undefined || wanted === undefined || clusterId === wanted;
 
 export interface UnreadableRepository {
   readonly node: string;
@@ -69,7 +63,7 @@ export const mayHoldNewerCopy = (repository: UnreadableRepository, chosen: Volum
 /** The size of a live volume varies by less than this from one machine to the next. */
 const SIZE_DOUBT_FACTOR = 1.25;
 
-const describeCopy = (copy: VolumeSnapshot): string =>
+export const describeCopy = (copy: VolumeSnapshot): string =>
   `snapshot ${formatSnapshotId(copy)} in repository ${copy.repository}, dated ${copy.at}`;
 
 /** Warns if another copy may be the right one. `snapshots` are the cluster's good copies, newest first. */

@@ -11,14 +11,16 @@ import type { Document } from "../../config/document.ts";
 import { type AppError, flattenError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { hasNetworkSettings } from "../../render/network.ts";
-import type { RepositoryDependencies } from "../volume-backup/model.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { type RepositoryDependencies, isOfCluster } from "../volume-backup/model.ts";
 import { isExcluded } from "../volume-backup/settings.ts";
-import { type Catalog, EMPTY_CATALOG, readCatalog, restoreError } from "./catalog.ts";
+import { recordTakeover } from "../volume-backup/takeovers.ts";
+import { type Catalog, EMPTY_CATALOG, readCatalog, restoreError, toSourceDocument } from "./catalog.ts";
+import { chooseCopy } from "./choose-copy.ts";
 import { createDownload } from "./download.ts";
 import { cleanUpStaging, createEmptyVolume, hasExistingData, putInPlace } from "./put-in-place.ts";
 import {
   isNamedDirectory,
-  isOfCluster,
   isSnapshotOf,
   listDoubtsAboutCopy,
   listGenerations,
@@ -85,15 +87,20 @@ async function planFromCatalog(
   const snapshots = own.filter((each) => each.isEmpty !== true || !mayHaveHadData(each));
   const items: VolumeRestoreItem[] = [];
   const found: RestoreConflict[] = [];
+  const [passedOver, notes] = [new Set<VolumeSnapshot>(), [] as string[]];
   for (const target of listRestoreTargets(document, scope, snapshots)) {
     // In service, nothing keeps a pod off a named directory.
     const hasData = stage === "in-service" && isNamedDirectory(target) ? ok(true) : await hasExistingData(host, target);
     if (!hasData.ok) return hasData;
-    const snapshot = snapshots.find((each) => isSnapshotOf(target, each));
+    const { snapshot, ...choice } = chooseCopy(target, snapshots, catalog, { prefer });
     if (hasData.value) items.push({ ...target, action: "keep" });
     else if (isExcluded(document, target.name)) items.push({ ...target, action: "empty", isExcluded: true });
     else if (snapshot !== undefined) items.push({ ...target, action: "restore", snapshot });
     else items.push({ ...target, action: mode === "none" ? "skip" : "no-copy" });
+    for (const copy of choice.passedOver) passedOver.add(copy);
+    if (items.at(-1)?.action !== "restore") continue;
+    if (choice.conflict !== undefined) found.push(choice.conflict);
+    notes.push(...choice.warnings);
   }
   // Without a list of the volumes, a repository that cannot be read may hold one that no other has.
   const chosen = [
@@ -106,16 +113,23 @@ async function planFromCatalog(
   if (needed !== undefined && mode === "all") return err({ ...needed.error, hint: READABLE_HINT });
   const unused = new Set(snapshots.flatMap(({ name }) => (items.some((item) => item.name === name) ? [] : name)));
   const warnings = unreadable.map(({ error }) => `newer copies may be missing: ${summarize(error)}`);
-  warnings.push(...items.flatMap((item) => listDoubtsAboutCopy(item, good)));
+  const isInLine = (copy: VolumeSnapshot): boolean => !passedOver.has(copy);
+  warnings.push(...notes, ...items.flatMap((item) => listDoubtsAboutCopy(item, good.filter(isInLine))));
   if (unused.size > 0)
     warnings.push(`not restored, because the cluster or the document does not have them: ${[...unused].join(", ")}`);
   const conflicts = found.map((conflict) => resolveConflict(conflict, prefer));
-  return ok({ locked, items, warnings, snapshots, ...(conflicts.length > 0 && { conflicts }) });
+  return ok({
+    locked,
+    items,
+    warnings,
+    snapshots: snapshots.filter(isInLine),
+    ...(conflicts.length > 0 && { conflicts }),
+  });
 }
 
 /** Executes a plan, and returns what was done. Each directory is complete or absent, so a new plan continues the work. */
 export async function executeMachineRestore(
-  ports: RepositoryDependencies,
+  ports: RepositoryDependencies & { readonly state: Pick<NodeStateStore, "meta"> },
   { document, scope, mode, passwords }: MachineRestoreRequest,
   plan: MachineRestorePlan,
   report: (message: string) => void,
@@ -147,5 +161,7 @@ export async function executeMachineRestore(
     if (!done.ok) return done;
     items.push(done.value);
   }
+  const source = mode === "none" ? undefined : toSourceDocument({ document, cluster: scope.cluster });
+  await recordTakeover(ports, source, scope, plan.snapshots);
   return ok({ locked: [], items, warnings, ...(conflicts && { conflicts }) });
 }

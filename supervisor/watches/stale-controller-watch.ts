@@ -11,7 +11,7 @@ import { isSameIpAddress } from "../../config/ip.ts";
 import { formatControllerProbeAddress } from "../restore/datastore/stale-controllers.ts";
 import type { DatastoreSwapDependencies } from "../restore/datastore/swap.ts";
 import { readRestoreRecord, writeRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
-import { readControllerFenceFile } from "../restore/fence.ts";
+import { readControllerFenceFile } from "../node/fence-file.ts";
 import { type CheckWatcher, createCheckWatcher } from "../node/check-watch.ts";
 import type { WatcherDependencies } from "../node/watch-loop.ts";
 

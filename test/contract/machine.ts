@@ -18,7 +18,7 @@ import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { createBootstrapReporter } from "../../supervisor/first-boot/reporter.ts";
 import { fenceSelfIfClusterWasRestored } from "../../supervisor/restore/peer-check.ts";
 import { peerControllersFilePath } from "../../k0s/cluster/known-controllers.ts";
-import { fenceFilePath } from "../../supervisor/restore/fence.ts";
+import { fenceFilePath } from "../../supervisor/node/fence-file.ts";
 import { wireguardExecutors } from "../../wireguard/run-steps.ts";
 import { type FakeApi, fakeApi } from "../support/fake-api.ts";
 import { createTestRestoreService } from "../support/restoring.ts";

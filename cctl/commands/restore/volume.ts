@@ -1,5 +1,7 @@
 /** Implements `cctl volume snapshots` and `cctl volume restore`. */
+import { requireChoices } from "../../../api/messages/restore-conflict.ts";
 import { formatSnapshotId, formatVolumeRestoreItem } from "../../../api/messages/volume-restore.ts";
+import { toPreferField } from "../../../api/restore-conflict.ts";
 import type {
   RepositoryPasswords,
   RestoreVolumeBody,
@@ -17,6 +19,7 @@ import { isUnknownBodyField } from "../../client/too-old.ts";
 import { followOperation } from "../../shell/follow.ts";
 import { printIfText } from "../../shell/print-response.ts";
 import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
+import { PREFER_FLAG, readPreferFlag } from "../../cli/prefer-flag.ts";
 import { restoreStoppedVolume } from "../../actions/restore-stopped-volume.ts";
 import {
   type VolumeDataOptions,
@@ -50,6 +53,7 @@ export const volumeRestoreCommands: readonly CctlCommand[] = [
     example: "cctl volume restore node1 shop/data --dry-run",
     flags: [
       { name: "snapshot", value: "ID", help: "Restore this snapshot of any claim (default: the claim's newest)" },
+      PREFER_FLAG,
       { name: "empty", help: "Create a missing volume without data, so that its pods can start" },
       { name: "stop-pods", help: "Stop the workloads that use the claim, and start them afterwards" },
       BACKUP_KEY_FLAG,
@@ -119,11 +123,13 @@ async function restoreVolume(context: CctlContext, args: ParsedArguments): Promi
   if (snapshot !== undefined && flags.has("empty")) return fail("usage", "pass either --snapshot or --empty");
   if (snapshot !== undefined && !/^[0-9a-f]{4,64}$/.test(snapshot))
     return fail("usage", `--snapshot expects an ID from \`cctl volume snapshots\`, got ${JSON.stringify(snapshot)}`);
+  const prefer = readPreferFlag(args);
+  if (!prefer.ok) return prefer;
   const stopsPods = flags.has("stop-pods");
   const body = { target: target.value, snapshot, empty: flags.has("empty"), ...(stopsPods && { ignoreMounts: true }) };
   return runNodeChange(context, args, async (client) => {
     const planned = await sendWithPasswords(context, options.value, (passwords) =>
-      client.post("/v1/volume-restore?dryRun=true", { ...body, passwords }),
+      client.post("/v1/volume-restore?dryRun=true", { ...body, ...toPreferField(prefer.value), passwords }),
     );
     if (!planned.ok && isUnknownBodyField(planned.error, "ignoreMounts"))
       return fail("too-old", `the release of ${client.name} does not support --stop-pods`, {
@@ -137,16 +143,19 @@ async function restoreVolume(context: CctlContext, args: ParsedArguments): Promi
     const stop = stopsPods ? await planPodStop(context, client, item.name, formatCommand()) : ok(undefined);
     if (!stop.ok) return stop;
     const workloads = stop.value?.workloads ?? [];
+    const { passwords, json } = planned.value;
+    const { conflicts = [] } = json;
+    const chosen = requireChoices(conflicts, { isShown: true });
     const lines = [
-      ...formatRestoreComparison({ volumes: listVolumeRestoreLines(planned.value.json, client.name) }),
+      ...formatRestoreComparison({ volumes: listVolumeRestoreLines(json, client.name), conflicts }),
       ...formatPlanSection("stopped during the restore", workloads),
     ];
-    const { passwords, json } = planned.value;
     const output = stopsPods ? { data: { ...json, workloads } } : { response: planned.value };
     const question = chooseQuestion(item, snapshot !== undefined);
     return ok({
       text: [`plan for ${client.label}`, ...lines, ""].join("\n"),
       ...output,
+      error: chosen.ok ? undefined : chosen.error,
       question: question ?? (workloads.length > 0 ? `Stop the pods of ${item.name} and restore the copy` : undefined),
       async execute() {
         const restoreStopped = async (): Promise<Result<unknown, AppError>> =>

@@ -14,7 +14,7 @@ import { createCurrentDocumentReader } from "../../node/current-document.ts";
 import { fenceSelfIfClusterWasRestored } from "../../restore/peer-check.ts";
 import { RESTORE_PEER_CHECK_ROUTE } from "../../restore/peer-message.ts";
 import { peerControllersFilePath } from "../../../k0s/cluster/known-controllers.ts";
-import { fenceFilePath } from "../../restore/fence.ts";
+import { fenceFilePath } from "../../node/fence-file.ts";
 import { createControllerAddressWatcher } from "../../watches/controller-addresses-watch.ts";
 import { createRestoreFenceWatcher } from "../../restore/fence-watch.ts";
 import { type FakeApi, fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";

@@ -8,6 +8,7 @@ import { formatOperationBusyMessage } from "../../../state/model.ts";
 import { isVolumeTaskRunning, requestVolumeTask } from "../../backup/volume-requests.ts";
 import { volumeDestinationLocation } from "../../volume-backup/destination.ts";
 import { readVolumeBackupRecord } from "../../volume-backup/records.ts";
+import { findBackupFence } from "../../node/fence-file.ts";
 import { findKubeletIdentity } from "../../node/first-start.ts";
 import { findConflictingOperation, planVolumeTask } from "../../volume-backup/run-task.ts";
 import { createVolumeBackupStatusReader } from "../../volume-backup/status.ts";
@@ -78,6 +79,8 @@ async function handleStartTask({
   const plan = planVolumeTask(state);
   if (!plan.ok) return refuse(409, plan.error);
   if (backups === undefined) return problem(409, "this machine is not an installed node", { reason: "not-a-node" });
+  const fence = body.task === "check" ? undefined : await findBackupFence(backups);
+  if (fence !== undefined) return refuse(409, fence);
   const operation = findConflictingOperation(state);
   if (operation !== undefined)
     return problem(409, formatOperationBusyMessage(operation), { reason: "busy", operation: operation.id });

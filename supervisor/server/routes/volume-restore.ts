@@ -3,6 +3,7 @@
  * encrypted passwords, and cctl repeats the request with them decrypted.
  */
 import { z } from "zod";
+import { requireChoices } from "../../../api/messages/restore-conflict.ts";
 import type { Document } from "../../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { withoutJoinBlock } from "../../../config/without-join.ts";
@@ -68,6 +69,7 @@ const restoreSchema = passwordsSchema.extend({
     .min(1)
     .optional()
     .meta({ description: "the start of the ID of a snapshot of any claim; default: the target's newest" }),
+  prefer: volumeKeysSchema.shape.prefer,
   overwrite: z.boolean().optional().meta({ description: "confirms that existing data is replaced" }),
   empty: z.boolean().optional().meta({ description: "creates a missing volume without data" }),
   ignoreMounts: z.boolean().optional().meta({ description: "in a dry run, accepts a volume that pods still use" }),
@@ -228,6 +230,8 @@ async function handleRestore({
   if (!plan.ok) return refuse(plan.error);
   const [item] = plan.value.items;
   if (isDryRun || item === undefined) return jsonResponse(200, plan.value);
+  const chosen = requireChoices(plan.value.conflicts ?? []);
+  if (!chosen.ok) return refuse(chosen.error);
   const started =
     item.action === "overwrite" && body.overwrite !== true
       ? existingDataFailure(item)
