@@ -203,3 +203,18 @@ test("a restore does not dial the machines of other sites that have the same nam
   const { status, output } = await runProcess({ ...site, route }, `${APPLY_COMMAND} ${RESTORE} --yes`);
   expect([status, unknown], output).toEqual([0, []]);
 });
+
+test("a conflict that a machine reports stops the restore until --prefer chooses a side", async () => {
+  const conflicts = [{ subject: "addons.db", sides: [{ id: "file", description: "older" }] }];
+  const site = await createRunningCluster(
+    {},
+    {
+      onReply: (route, { json }) =>
+        void (route === "POST /v1/restore/prepare" && Object.assign(json as object, { conflicts })),
+    },
+  );
+  const backup = await backUpAt(site, -5);
+  await replaceMachines(site, site.file.entries);
+  await expectRefusal(site, `${RESTORE} --prefer m2:addons.db=file`, "add --prefer m1:addons.db=file");
+  await expectRestore(site, `${RESTORE} --prefer m1:addons.db=file`, backup);
+});

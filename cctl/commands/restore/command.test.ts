@@ -284,3 +284,38 @@ describe("--rehearse", () => {
     expect([(await restore(FLAGS)).err, begun()]).toEqual([expect.stringContaining("cannot rehearse a restore"), []]);
   });
 });
+
+describe("a conflict stops the restore, also with --yes, until --prefer chooses a side", () => {
+  test("if the node reports it", async () => {
+    const conflicts = [{ subject: "addons.db", sides: [{ id: "file", description: "older" }] }];
+    const { begun, restore } = await setUpRestore({ ...PLAN, conflicts });
+    const refused = await restore(["--yes"]);
+    expect([refused.status, begun().length]).toEqual([1, 0]);
+    expect(refused.out).toContain("file: older; to choose it, add --prefer addons.db=file");
+    expect((await restore(["--yes", "--prefer", "addons.db=file"])).out).toContain("CHOSEN, file: older");
+    expect(begun()).toHaveLength(1);
+  });
+
+  test("if the store knows a controller that joined after the backup", async () => {
+    const { host, begun, restore } = await setUpRestore();
+    const machine = (address: string, isController: boolean) => ({
+      fingerprint: address,
+      host: address,
+      wasInService: true,
+      isController,
+    });
+    const machines = {
+      n2: machine("192.0.2.12", true),
+      n3: machine("192.0.2.13", true),
+      w1: machine("192.0.2.21", false),
+    };
+    host.put(
+      "/home/ann/.corium/clusters/shop.json",
+      JSON.stringify({ clusterId: SAMPLE_BACKUP_FACTS.cluster.id, machines }),
+    );
+    const refused = await restore(["--yes"]);
+    expect([refused.status, begun().length]).toEqual([1, 0]);
+    expect(refused.out).toContain("store: n3 joined after the backup");
+    expect((await restore(["--yes", "--prefer", "controllers=backup"])).status).toBe(0);
+  });
+});

@@ -5,6 +5,7 @@
 import { requireChoices } from "../../../api/messages/restore-conflict.ts";
 import { type RestorePreferences, resolveConflict } from "../../../api/restore-conflict.ts";
 import type { RestoreAnswer, RestoreBody } from "../../../api/restore.ts";
+import type { BackupManifest } from "../../../lib/archive/model.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
 import { refuseIfStaleControllersReachable } from "../../../api/messages/stale-controllers.ts";
@@ -18,6 +19,7 @@ import { printIfText } from "../../shell/print-response.ts";
 import { sendRecoveryKeyIfNeeded } from "../../actions/recovery-key.ts";
 import { readClusterRecords } from "../../store/cluster-record.ts";
 import { isManagedMachine } from "../../store/managed-nodes.ts";
+import { withLaterControllers } from "./later-controllers.ts";
 import { CLUSTER_APPLY_NEXT_STEP, formatRejoinInstructions, formatRestorePlan } from "./output.ts";
 import { concludeRehearsal, formatRehearsalPlan, refuseClusterMachine } from "./rehearsal.ts";
 import { isUnknownBodyField } from "../../client/too-old.ts";
@@ -69,8 +71,8 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
   if (!volumeData.ok) return volumeData;
   const prefer = readPreferFlag(args);
   if (!prefer.ok) return prefer;
-  const plaintext = await verifyAndDecrypt(context, file, volumeData.value.readKey);
-  if (!plaintext.ok) return plaintext;
+  const backup = await verifyAndDecrypt(context, file, volumeData.value.readKey);
+  if (!backup.ok) return backup;
   const config = flags.get("config");
   const document = config === undefined ? undefined : await readValidatedDocument(context, config, "new node");
   if (document?.ok === false) return document;
@@ -78,7 +80,7 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
   return runNodeChange(context, args, async (client) => {
     const isSpare = rehearse ? await refuseClusterMachine(context, client) : undefined;
     if (isSpare?.ok === false) return isSpare;
-    const sent = await uploadBackup(client, file, plaintext.value);
+    const sent = await uploadBackup(client, file, backup.value.plaintext);
     if (!sent.ok) return sent;
     const body: RestoreBody = {
       sha256: sent.value,
@@ -96,7 +98,8 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
       prefer: prefer.value,
     };
     const earlier = await findRestoreToContinue(client, body);
-    if (earlier === undefined) return planRestore(session, file, body, flags.has("dry-run"));
+    if (earlier === undefined)
+      return planRestore(session, { file, manifest: backup.value.manifest }, body, flags.has("dry-run"));
     context.io.err(`${client.label} already has this backup; the command continues that restore\n`);
     const { answer: data, operation } = earlier;
     const finish = () => followRestore(session, data, operation);
@@ -121,7 +124,7 @@ async function isManagedByFile(context: CctlContext, { backup }: RestoreAnswer):
 
 async function planRestore(
   session: RestoreSession,
-  file: string,
+  { file, manifest }: { readonly file: string; readonly manifest: BackupManifest | undefined },
   body: RestoreBody,
   isDryRun: boolean,
 ): Promise<Result<Change, AppError>> {
@@ -135,10 +138,15 @@ async function planRestore(
   const withData = planned.ok ? await planVolumeData(session, body, planned.value.json) : planned;
   if (!withData.ok) return fail(withData.error.code, `cannot restore ${file}`, { cause: withData.error });
   const { volumeData } = withData.value;
-  const conflicts = [withData.value.plan, volumeData]
+  const compared =
+    manifest === undefined || body.rehearse === true
+      ? ok(withData.value.plan)
+      : await withLaterControllers(context, client, manifest, withData.value.plan);
+  if (!compared.ok) return compared;
+  const conflicts = [compared.value, volumeData]
     .flatMap((part) => part?.conflicts ?? [])
     .map((conflict) => resolveConflict(conflict, session.prefer));
-  const plan = { ...withData.value.plan, ...(conflicts.length > 0 && { conflicts }) };
+  const plan = { ...compared.value, ...(conflicts.length > 0 && { conflicts }) };
   const volumeLines = volumeData === undefined ? [] : listVolumeRestoreLines(volumeData, client.name);
   const nextSteps = isDryRun ? formatRejoinInstructions(node, plan, await isManagedByFile(context, plan)) : "";
   const noStaleControllers = refuseIfStaleControllersReachable(plan.former.filter(({ isAnswering }) => isAnswering));

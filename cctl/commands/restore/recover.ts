@@ -153,8 +153,8 @@ async function restoreOwnBackup(
   file: string,
 ): Promise<Result<RestoreAnswer, AppError>> {
   const { client } = survivor;
-  const plaintext = await verifyAndDecrypt(context, file);
-  const sha256 = plaintext.ok ? await uploadBackup(client, file, plaintext.value) : plaintext;
+  const backup = await verifyAndDecrypt(context, file);
+  const sha256 = backup.ok ? await uploadBackup(client, file, backup.value.plaintext) : backup;
   if (!sha256.ok) return sha256;
   // A controller may have come back during the prompt or the transfers. The node checks its own side again too.
   const alone = await requireNoControllerRuns(context, survivor);

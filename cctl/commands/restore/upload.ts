@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import { decryptAgeStream } from "../../../lib/archive/age.ts";
 import { decryptAndValidateBackup, prefixErrorWithFileName } from "../../../lib/archive/archive.ts";
+import type { BackupManifest } from "../../../lib/archive/model.ts";
 import { rechunkStream } from "../../../lib/archive/stream.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type ByteStream, streamErrorToResult } from "../../../lib/core/byte-stream.ts";
@@ -21,18 +22,19 @@ export async function verifyAndDecrypt(
   context: CctlContext,
   file: string,
   readKey: (context: CctlContext) => ReturnType<typeof readBackupKey> = readBackupKey,
-): Promise<Result<ByteStream, AppError>> {
+): Promise<Result<{ readonly plaintext: ByteStream; readonly manifest: BackupManifest | undefined }, AppError>> {
   const { files } = context;
   const found = await files.stat(file);
   if (!found.ok) return found;
   if (found.value === null) return fail("ENOENT", `backup file not found: ${file}`);
   const key = await readKey(context);
   if (!key.ok) return key;
-  if (found.value.kind !== "other") {
-    const opened = await decryptAndValidateBackup({ name: file, chunks: files.readChunks(file) }, key.value);
-    if (!opened.ok) return opened;
-  }
-  return ok(decryptAgeStream(files.readChunks(file), key.value));
+  const isPipe = found.value.kind === "other";
+  const opened = isPipe
+    ? undefined
+    : await decryptAndValidateBackup({ name: file, chunks: files.readChunks(file) }, key.value);
+  if (opened?.ok === false) return opened;
+  return ok({ plaintext: decryptAgeStream(files.readChunks(file), key.value), manifest: opened?.value.manifest });
 }
 
 /** Uploads the decrypted backup and returns its SHA-256. */
