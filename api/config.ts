@@ -6,6 +6,8 @@ import type { Finding } from "../lib/core/finding.ts";
 import type { ControlPlaneAnswer } from "./cluster.ts";
 import type { FirstBootPlan } from "./first-boot.ts";
 import type { KubernetesNodePlan } from "./labels.ts";
+import type { ExpectedCluster } from "./datastore-disk.ts";
+import type { RestorePreferences } from "./restore-conflict.ts";
 
 export type { FieldClass };
 
@@ -118,6 +120,10 @@ export interface AdoptAnswer {
 /** The request body for applying a configuration. Set exactly one of `document` and `blocks`. */
 export interface ApplyBody {
   readonly document?: string;
+  /** What the first boot does with a datastore on a reused disk. Only the subject `datastore` itself counts. */
+  readonly prefer?: RestorePreferences;
+  /** Makes the first boot stop unless a datastore on a reused disk is the newest of this cluster. */
+  readonly expectedCluster?: ExpectedCluster;
   /**
    * YAML with only the blocks `addons`, `manifests`, `volumes`, `k0s`, `upgrades` and `backup`, to merge into the
    * node's current document. Omitting `upgrades` or `backup` keeps that block; omitting another one removes it.

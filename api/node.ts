@@ -26,6 +26,7 @@ import type { FilesystemSpace } from "./space.ts";
 import type { BootloaderAnswer, UpgradeAnswer } from "./upgrade.ts";
 import type { UsageAnswer } from "./usage.ts";
 import type { AwaitedRestore, RehearsalStatus } from "./restore.ts";
+import type { RestoreConflict } from "./restore-conflict.ts";
 
 export interface HealthAnswer {
   readonly status: "ok" | "degraded" | "maintenance";
@@ -179,6 +180,8 @@ export interface NodeAnswer {
     readonly details?: readonly string[];
     /** The cause of a failure, as lines of text. */
     readonly error?: readonly string[];
+    /** Present if the first boot has stopped until the operator chooses a side of each. */
+    readonly conflicts?: readonly RestoreConflict[];
     /** The MAC addresses of the machine's network interfaces. */
     readonly macAddresses: readonly string[];
     /** The k0s version that the machine will run. Absent in older releases. */

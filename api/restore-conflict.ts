@@ -47,6 +47,18 @@ export function selectMachinePreferences(machine: string, preferences: RestorePr
   return Object.fromEntries([...selectFor(undefined), ...selectFor(machine.toLowerCase())]);
 }
 
+/**
+ * Adds the choices for the conflicts that a plan has shown. A first boot needs them by subject, because a general choice
+ * must not delete a datastore that nobody has seen.
+ */
+export const withShownChoices = (
+  preferences: RestorePreferences,
+  shown: readonly RestoreConflict[],
+): RestorePreferences => ({
+  ...preferences,
+  ...Object.fromEntries(shown.flatMap(({ subject, chosen }) => (chosen === undefined ? [] : [[subject, chosen]]))),
+});
+
 /** Returns the `prefer` field of a request. An older node refuses it even if it is empty. */
 export const toPreferField = (prefer: RestorePreferences = {}): { readonly prefer?: RestorePreferences } =>
   Object.keys(prefer).length === 0 ? {} : { prefer };

@@ -1,6 +1,6 @@
 /** API types for restoring a backup. */
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
-import type { RestoreConflict } from "./restore-conflict.ts";
+import type { RestoreConflict, RestorePreferences } from "./restore-conflict.ts";
 import type { VolumeKeysBody, VolumeRestoreScope } from "./volume-restore.ts";
 import type { K0sChange } from "../lib/bundle/k0s-change.ts";
 
@@ -22,6 +22,7 @@ export interface RestoreBody {
   readonly volumes?: VolumeKeysBody;
   /** Restores an isolated copy that cannot affect the original. An older node refuses this field. */
   readonly rehearse?: boolean;
+  readonly prefer?: RestorePreferences | undefined;
 }
 
 /** What the isolation of a rehearsal blocks, and what the node itself may still reach. */
@@ -125,12 +126,15 @@ export interface PrepareRestoreBody {
     /** The document in the backup. */
     readonly document: string;
   };
+  /** Affects only the response. The first boot takes the choices that come with its document. */
+  readonly prefer?: RestorePreferences | undefined;
 }
 
 export type PrepareRestoreAnswer = Pick<
   RestoreAnswer,
   "k0s" | "lost" | "documentChanges" | "conflicts" | "warnings" | "former"
->;
+> &
+  Partial<Pick<RestoreAnswer, "kept">>;
 
 /** The backup that a first boot waits for, or has restored. */
 export interface AwaitedRestore {
@@ -138,6 +142,8 @@ export interface AwaitedRestore {
   readonly clusterID: string;
   /** True while the first boot waits for the upload. It does so again if the power fails before the backup is unpacked. */
   readonly isUploadDue?: true;
+  /** True if k0s uses the datastore that has survived on a data disk, instead of the backup's. */
+  readonly usesDisk?: true;
 }
 
 /** Lets cctl continue the restore of a new machine whose document has `backup.volumes`, or a rehearsal. */

@@ -23,6 +23,8 @@ export interface JoinToken {
   readonly kubeletDirectory: string;
   /** The operator certificates that were revoked on the controller when it created the token. */
   readonly revoked: readonly CertificateId[];
+  /** The time of the cluster's last restore. Absent if there was none, and in the tokens of older releases. */
+  readonly restoredAtMs?: number;
 }
 
 /** The name of the kubeconfig extension in which a controller passes cluster settings to a joining node. */
@@ -76,7 +78,7 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
   return { id, role, bearer, server, ...settings, ...(pem === undefined ? {} : { certificateAuthority: pem }) };
 }
 
-function readClusterSettings(kubeconfig: unknown): Pick<JoinToken, "kubeletDirectory" | "revoked"> {
+function readClusterSettings(kubeconfig: unknown): Pick<JoinToken, "kubeletDirectory" | "revoked" | "restoredAtMs"> {
   const own = listAt(kubeconfig, ["extensions"]).find(
     (item) => getValueAtPath(item, ["name"]) === JOIN_TOKEN_EXTENSION,
   );
@@ -85,7 +87,12 @@ function readClusterSettings(kubeconfig: unknown): Pick<JoinToken, "kubeletDirec
     const [issuer, serial] = [getValueAtPath(item, ["issuer"]), getValueAtPath(item, ["serial"])];
     return typeof issuer === "string" && typeof serial === "string" ? { issuer, serial } : [];
   });
-  return { kubeletDirectory: typeof directory === "string" ? directory : DEFAULT_KUBELET_DIRECTORY, revoked };
+  const restoredAtMs = getValueAtPath(own, ["extension", "restoredAtMs"]);
+  return {
+    kubeletDirectory: typeof directory === "string" ? directory : DEFAULT_KUBELET_DIRECTORY,
+    revoked,
+    ...(typeof restoredAtMs === "number" && { restoredAtMs }),
+  };
 }
 
 function listAt(value: unknown, path: readonly string[]): readonly unknown[] {

@@ -66,6 +66,11 @@ export type StateMetadataKey =
   | "restored"
   /** The backup that the first boot waits for (state/awaited.ts). */
   | "awaited-backup"
+  /** What the first boot may do, and has done, with a datastore on a reused disk (state/first-boot-datastore.ts). */
+  | "datastore-request"
+  | "datastore-decision"
+  /** The time of the cluster's last restore before this node joined, from its token (state/restored.ts). */
+  | "joined-after-restore"
   /** Set if the first boot waits for image bundles that are yet to be uploaded (supervisor/first-boot/wait-for-uploads.ts). */
   | "awaits-images"
   /** The SHA-256 of the document that the operator sent with `--kubernetes` (state/k0s-consent.ts). */

@@ -8,6 +8,8 @@ export interface RestoreRecord {
   readonly datastore: "etcd" | "sqlite";
   /** When the restored backup was made. */
   readonly backupAtMs?: number;
+  /** The ID of the backup's cluster. Absent in records from older releases. */
+  readonly clusterId?: string;
   /** The names of the controllers that appear in the backup's data. A rehearsal also lists the workers. */
   readonly controllers: readonly string[];
   /**
@@ -95,6 +97,14 @@ export function recordRestoreTime(meta: Pick<KeyValueRepository, "get" | "set">,
     "data-dates",
     JSON.stringify({ sinceMs: atMs, restore: { atMs, backupAtMs } } satisfies ClusterDataTimestamps),
   );
+}
+
+/** Returns the time of the last restore in the history of this node's cluster. It identifies that restore. */
+export function readLastRestoreTimeMs(meta: Pick<KeyValueRepository, "get">): number | undefined {
+  const text = meta.get("data-dates");
+  const own = text === undefined ? undefined : (JSON.parse(text) as ClusterDataTimestamps).restore?.atMs;
+  const inherited = meta.get("joined-after-restore");
+  return own ?? (inherited === undefined ? undefined : Number(inherited));
 }
 
 /** Records the time of an unfencing. Regardless of the clock, it is not before the restore that it overrules. */

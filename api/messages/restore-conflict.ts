@@ -1,6 +1,6 @@
 /** The texts with which cctl and a first boot show where the sources of a restore disagree. */
-import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type AppError, appError } from "../../lib/core/app-error.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
 import type { ConflictSide, RestoreConflict } from "../restore-conflict.ts";
 
@@ -23,8 +23,17 @@ export function requireChoices(
   const open = conflicts.filter(({ chosen }) => chosen === undefined);
   if (open.length === 0) return ok(undefined);
   const subjects = open.map(({ subject }) => subject).join(", ");
-  return fail("restore-conflict", `the sources of the restore disagree about ${subjects}`, {
+  const error = appError("restore-conflict", `the sources of the restore disagree about ${subjects}`, {
     ...(!isShown && { details: open.flatMap(formatConflict) }),
     hint: "choose a side for each, and run the command again with its --prefer; --yes does not choose",
   });
+  return err<ConflictError>({ ...error, conflicts: open });
 }
+
+interface ConflictError extends AppError {
+  readonly conflicts?: readonly RestoreConflict[];
+}
+
+/** Returns the conflicts at which `requireChoices` has failed, if that is among the error's causes. */
+export const findOpenConflicts = ({ conflicts, cause }: ConflictError): readonly RestoreConflict[] | undefined =>
+  conflicts ?? (cause && findOpenConflicts(cause));

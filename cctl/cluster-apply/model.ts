@@ -23,6 +23,7 @@ import type { StrandedVolume } from "../output/stranded-volumes.ts";
 import type { FirstTrust, MachineRecord } from "../store/cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import type { K0sChange, K0sConsent } from "../../lib/bundle/k0s-change.ts";
+import type { ExpectedCluster } from "../../api/datastore-disk.ts";
 
 /** What the operator asks for, besides the file. Names are in lower case. */
 export interface ApplyRequest {
@@ -231,6 +232,8 @@ export interface ClusterSnapshot {
   readonly restore?: PlannedRestore | undefined;
   /** The newest backup of an earlier cluster of this file, if the plan creates a new one. */
   readonly unusedBackup?: StoredBackup | undefined;
+  /** Present if the founder may find an earlier cluster's datastore on a reused disk, and no backup is restored. */
+  readonly expectedCluster?: ExpectedCluster;
   /** What happens to the data of the add-ons and stacks that change. */
   readonly applications?: readonly ApplicationPlan[];
 }

@@ -35,7 +35,7 @@ import { describeUnreachableVolumes } from "./plan/departure-volumes.ts";
 import { listStayingControllers } from "./plan/lint.ts";
 import { canDrain } from "./plan/plan.ts";
 import { changesOnlyStorage } from "./plan/storage.ts";
-import { describeEarlierRestore, formatRestore, formatUnusedBackup } from "./restore-output.ts";
+import { describeEarlierRestore, describeRestoredState, formatRestore, formatUnusedBackup } from "./restore-output.ts";
 import { KUBERNETES_UPGRADE_NOTE, UNREPORTED_K0S_WARNING } from "../cluster/join-version.ts";
 import { formatK0sChange, formatWorkerK0s } from "../output/k0s-change.ts";
 import { upgradesKubernetes } from "./plan/versions.ts";
@@ -153,7 +153,7 @@ function describeK0s(one: PlannedMachine): readonly string[] {
 
 function formatMachine(one: PlannedMachine, plan: ClusterPlan, paint: Colorizer): readonly string[] {
   const { machine, pin, answer, status, secrets } = one;
-  const joins = `${machine.name === plan.founder ? (plan.restore ? "restore" : "create") : "join"} the cluster`;
+  const joins = `${machine.name === plan.founder ? (plan.restore ? "restore" : plan.expectedCluster ? "resume or create" : "create") : "join"} the cluster`;
   const steps = answer?.firstBoot?.willInstall === true ? `install, then ${joins}` : joins;
   const goal = isRefusing(one)
     ? paint("refused", "red")
@@ -341,12 +341,12 @@ export function formatQuestion(plan: ClusterPlan): string {
   const old = restore?.oldControllers.map(({ name }) => name) ?? [];
   return [
     restore
-      ? `Restore cluster ${cluster.name} to its state at ${restore.backup.manifest.at}`
+      ? `Restore cluster ${cluster.name} ${describeRestoredState(restore)}`
       : `Apply this plan to cluster ${cluster.name}`,
     ...(old.length === 0
       ? []
       : [`confirm that the old ${old.join(", ")} ${old.length === 1 ? "is" : "are"} powered off`]),
-    ...(plan.unusedBackup === undefined ? [] : ["create it empty instead of restoring it"]),
+    ...(plan.unusedBackup === undefined || plan.expectedCluster ? [] : ["create it empty instead of restoring it"]),
     ...(reset.length === 0 ? [] : [`reset ${formatLabels(reset)}`]),
     ...listApplications(plan).flatMap(({ name, rollback }) =>
       rollback?.restores[0] === undefined ? [] : `replace the data of ${name} with its earlier copies`,

@@ -10,12 +10,14 @@ import { escapeControlChars } from "../output/printable.ts";
 import { formatRestoreComparison } from "../output/restore-comparison.ts";
 import { type ClusterPlan, type PlannedRestore, isNamedIn } from "./model.ts";
 import { listBackedUpWorkers } from "./plan/restore.ts";
+import { isDiskDatastoreChosen } from "../../api/datastore-disk.ts";
 
 export function formatRestore(plan: ClusterPlan): readonly string[] {
   const { restore } = plan;
   if (restore === undefined) return [];
   const { backup, preview, oldControllers, ageMs } = restore;
   const { hostname, at, cluster } = backup.manifest;
+  const { lost = [], kept = [], conflicts = [] } = preview.ok ? preview.value : {};
   const toCheck = oldControllers.map(
     ({ name, address, isRunning }) =>
       `${name}${address === undefined ? "" : ` (${address})`} ${isRunning ? "is still running" : "does not respond; make sure that it is off, not just unreachable"}`,
@@ -29,7 +31,11 @@ export function formatRestore(plan: ClusterPlan): readonly string[] {
     ...formatK0sChange(preview.ok ? preview.value.k0s : undefined, "  "),
     ...formatRestoreComparison({
       documentChanges: preview.ok ? preview.value.documentChanges : [],
-      lost: [`every change to the cluster's objects since ${at}`, ...(preview.ok ? preview.value.lost : [])],
+      lost: [
+        ...(isDiskDatastoreChosen(conflicts) ? [] : [`every change to the cluster's objects since ${at}`]),
+        ...lost,
+      ],
+      kept,
     }),
     ...formatPlanSection("old controllers that must be powered off", toCheck),
     ...formatWarnings(listRestoreWarnings(plan, restore)),
@@ -82,13 +88,32 @@ function listRestoreWarnings(plan: ClusterPlan, restore: PlannedRestore): readon
   ];
 }
 
-export const formatUnusedBackup = ({ unusedBackup: backup, request }: ClusterPlan): readonly string[] =>
-  backup === undefined
-    ? []
-    : [
-        `warning: this plan creates a new, EMPTY cluster, but backups of this cluster exist: ${backup.name} (${backup.place})`,
-        `  to restore the cluster instead: ${request.command} --restore`,
-      ].map((line) => escapeControlChars(line));
+export function formatUnusedBackup({
+  unusedBackup: backup,
+  request,
+  founder,
+  expectedCluster,
+}: ClusterPlan): readonly string[] {
+  if (backup === undefined) return [];
+  const exist = `backups of this cluster exist: ${backup.name} (${backup.place})`;
+  const lines =
+    expectedCluster === undefined
+      ? [
+          `warning: this plan creates a new, EMPTY cluster, but ${exist}`,
+          `  to restore the cluster instead: ${request.command} --restore`,
+        ]
+      : [
+          `warning: ${exist}; if the reused disk of ${founder} has a datastore, the first boot stops and shows both`,
+          `  to continue on that datastore, add --prefer datastore=disk; without one, this plan ${expectedCluster.hasWorkers ? "stops" : "starts a cluster without data"}`,
+          "  it restores no volumes; with --restore you have the same choice, and lost volumes come back too",
+        ];
+  return lines.map((line) => escapeControlChars(line));
+}
+
+export const describeRestoredState = ({ backup, preview }: PlannedRestore): string =>
+  preview.ok && isDiskDatastoreChosen(preview.value.conflicts)
+    ? "from the datastore on its data disk"
+    : `to its state at ${backup.manifest.at}`;
 
 /** A second run of a finished restore must not look like another restore. */
 export function describeEarlierRestore({ request, machines }: ClusterPlan, changes: ChangeRecord): readonly string[] {

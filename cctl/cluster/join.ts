@@ -9,6 +9,7 @@ import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
 import { MAX_NODE_POLL_INTERVAL_MS, parseOperation } from "../shell/follow.ts";
 import { streamIdleTimeoutMs } from "../client/read-stream.ts";
+import { explainStopAtConflicts } from "./first-boot-conflicts.ts";
 
 /** A node fails once it has reported the same activity for this long. Encrypting or pulling images can be slow. */
 const NO_PROGRESS_TIMEOUT_MS = 60 * 60_000;
@@ -34,6 +35,8 @@ export interface FirstBootWatch {
   readonly intervalMs?: number;
   readonly signal?: AbortSignal;
   readonly report: (activity: string) => void;
+  /** The machine's name in its cluster file, if the command has `--prefer`. */
+  readonly machine?: string;
   readonly token?: DeferredToken | undefined;
   /** May be called, also repeatedly, once the node is a member of its cluster but is not in service yet. */
   readonly onJoined?: () => void;
@@ -49,6 +52,7 @@ export async function followFirstBoot(
   first: NodeClient,
   {
     report,
+    machine,
     token,
     onJoined,
     upload,
@@ -107,7 +111,7 @@ export async function followFirstBoot(
     if (hasFailed && canRetry && unsent === undefined) [unsent, canRetry] = [token, false];
     // A failure before the token has been sent may be due to the token's absence, and the token starts a new attempt.
     if (unsent === undefined || !isInstalled) {
-      if (hasFailed) return err(toSetupError(client, status));
+      if (hasFailed) return err((machine && explainStopAtConflicts(status, machine)) || toSetupError(client, status));
       note(describeActivity(status));
       const { operation } = status;
       if (operation?.kind === "bootstrap") return (await followBriefly(operation.id)) ? ok(client) : undefined;

@@ -42,12 +42,18 @@ export function addClusterSettingsToToken(
   {
     kubeletDirectory,
     revoked,
-  }: { readonly kubeletDirectory: KubeletDirectory; readonly revoked: readonly CertificateId[] },
+    restoredAtMs,
+  }: {
+    readonly kubeletDirectory: KubeletDirectory;
+    readonly revoked: readonly CertificateId[];
+    readonly restoredAtMs?: number | undefined;
+  },
 ): Result<Secret, AppError> {
   const newest = revoked.slice(-MAX_REVOCATIONS_IN_TOKEN).map(({ issuer, serial }) => ({ issuer, serial }));
   const extension = {
     ...(kubeletDirectory !== DEFAULT_KUBELET_DIRECTORY && { kubeletDirectory }),
     ...(newest.length > 0 && { revoked: newest }),
+    ...(restoredAtMs !== undefined && { restoredAtMs }),
   };
   if (Object.keys(extension).length === 0) return ok(token);
   const kubeconfig = unpackToken(token);

@@ -41,7 +41,6 @@ import {
   withRehearsalCopies,
   lintJoinOnRestore,
   lintRestore,
-  K0S_PATHS_REPLACED_BY_RESTORE,
   RESTORE_VOLUMES_STEP,
   type RestoreStep,
 } from "./restore-plan.ts";
@@ -49,6 +48,10 @@ import { planStorage } from "../storage/plan.ts";
 import { type NodeConfigPart, NODE_CONFIG_PARTS, planConfigPartStep } from "../../render/parts.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { findPatchedApiPort } from "./join/check.ts";
+import { DATASTORE_PATHS, mayHoldDatastore } from "../../api/datastore-disk.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
+import { isAtOrBelow } from "../../lib/core/paths.ts";
+import { announceDatastoreCheck, listOwnAddresses, planDatastoreCheck } from "./datastore-plan.ts";
 
 export type ProvisionStep = FirstBootNodeStep | StorageStep | WireguardStep | K0sStep | RestoreStep;
 
@@ -111,9 +114,11 @@ export interface BootstrapPlan {
 
 export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   const { document, probes, hasK0sRecord, restored } = input;
-  const isReplaced = (name: string): boolean =>
-    restored !== undefined && K0S_PATHS_REPLACED_BY_RESTORE.includes(`${K0S_DATA_DIR}/${name}`);
-  const facts = { ...input.facts, oldK0s: input.facts.oldK0s.filter((name) => !isReplaced(name)) };
+  // What an earlier attempt has mounted is a matter for the datastore's step, as it was for that attempt.
+  const isHandled = (path: string): boolean =>
+    (restored !== undefined && DATASTORE_PATHS.includes(path)) ||
+    listDocumentMountPoints(document).some((point) => mayHoldDatastore(point) && isAtOrBelow(path, point));
+  const facts = { ...input.facts, oldK0s: input.facts.oldK0s.filter((name) => !isHandled(`${K0S_DATA_DIR}/${name}`)) };
   const addresses = selectNodeAddresses(document, facts);
   const vrrpInterface = selectVrrpInterface(document, facts);
   const handedOver = restored?.firstBoot?.handedOver?.stack ?? input.handedOver;
@@ -135,7 +140,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
     ...lintBootstrap({ document, facts, probes, hasK0sRecord }),
     ...lintNetworkInterfaces(document, facts),
     ...lintAgainstInstalledSystem(document, input.inventory),
-    ...storage.findings,
+    ...announceDatastoreCheck(document, storage),
     ...overlays.findings,
     ...leftovers.findings,
     ...rendered.findings,
@@ -172,6 +177,8 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
         ...overlays.steps,
         ...secretsStep("secrets:overlay", behindOverlay, " through the overlay"),
         ...(needsOverlayForChecks ? clusterChecks : []),
+        // The check needs the join token, and precedes every part that writes to k0s's directory.
+        ...planDatastoreCheck(storage.steps, listOwnAddresses(document, facts)),
       ],
       manifests: step.files.length === 0 ? [] : [step, ...handoverSteps(input)],
       "k0s-service": withBackupRestoreSteps([...volumes, ...k0s], document, rendered.hostname, restored),

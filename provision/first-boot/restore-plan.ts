@@ -11,6 +11,8 @@ import type { Finding } from "../../lib/core/finding.ts";
 import { isAtOrBelow } from "../../lib/core/paths.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
+import { DATASTORE_PATHS } from "../../api/datastore-disk.ts";
+import type { CheckDatastoreStep } from "./datastore-plan.ts";
 
 export interface RestoreUnpackStep extends StepBase {
   readonly kind: "restore:unpack";
@@ -29,7 +31,7 @@ export interface RestoreVolumesStep extends StepBase {
   readonly kind: "restore:volumes";
 }
 
-export type RestoreStep = RestoreUnpackStep | RestoreVolumesStep | RestoreCleanupStep;
+export type RestoreStep = CheckDatastoreStep | RestoreUnpackStep | RestoreVolumesStep | RestoreCleanupStep;
 
 export const RESTORE_VOLUMES_STEP: RestoreVolumesStep = {
   kind: "restore:volumes",
@@ -42,12 +44,6 @@ export function withRehearsalCopies(document: Document, restored: RestoreRecord 
   const backup = restored?.rehearsal?.copies;
   return backup === undefined ? document : { ...document, backup };
 }
-
-/**
- * The whole `db` directory is replaced, because an old SQLite log would corrupt the restored database and k0s does not
- * detect that.
- */
-export const K0S_PATHS_REPLACED_BY_RESTORE = ["etcd", "db", "pki"].map((name) => `${K0S_DATA_DIR}/${name}`);
 
 export const RESTORE_UNPACK_STEP = {
   id: "restore:unpack",
@@ -106,7 +102,7 @@ export function lintRestore(document: Document, { datastore }: Pick<RestoreRecor
   }
   const { type } = document.storage;
   const mountPoints = listDocumentMountPoints(document).filter((mountPoint) =>
-    K0S_PATHS_REPLACED_BY_RESTORE.some((path) => isAtOrBelow(mountPoint, path)),
+    DATASTORE_PATHS.some((path) => isAtOrBelow(mountPoint, path)),
   );
   return [
     ...(type === datastore

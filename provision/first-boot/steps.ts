@@ -17,8 +17,7 @@ import { ok } from "../../lib/core/result.ts";
 import { checkAtRightTime } from "./certificate-dates.ts";
 import { resolveSecrets, waitForClock } from "./read-inputs.ts";
 import { staleConfigCleanupExecutor } from "./earlier/remove.ts";
-import { parseJoinToken } from "../../config/token.ts";
-import type { CertificateId } from "../../lib/pki/model.ts";
+import { type JoinToken, parseJoinToken } from "../../config/token.ts";
 import { checkClusterAcceptsNode } from "./join/query.ts";
 import { checkNoClusterExists } from "./existing-cluster.ts";
 import type { RemoteWait } from "./remote-wait.ts";
@@ -46,8 +45,8 @@ export interface NodeStepDependencies {
   readonly noteSecret: (path: string, secret: Secret) => void;
   /** True if the operator lets this controller bring the next Kubernetes minor version into the cluster. */
   readonly hasK0sConsent: boolean;
-  /** Revokes operator certificates on this node. */
-  readonly revoke: (certificates: readonly CertificateId[]) => void;
+  /** Takes over what the token says about the cluster: its revoked operator certificates, and its last restore. */
+  readonly inheritFromToken: (token: Pick<JoinToken, "revoked" | "restoredAtMs">) => void;
   /** The map of secrets that all steps read. The secrets step fills it. */
   readonly secrets: Map<string, Secret>;
   /** Tracks a handover of the CNI to GitOps that the cluster made before this controller joined. */
@@ -117,7 +116,7 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
         );
         if (!joinCheck.ok) return joinCheck;
         // Revocation is permanent, so a token that the cluster refuses must leave nothing behind.
-        ports.revoke(parseJoinToken(token.reveal())?.revoked ?? []);
+        ports.inheritFromToken(parseJoinToken(token.reveal()) ?? { revoked: [] });
         if (joinCheck.value !== undefined) ports.warn(joinCheck.value);
         isClusterChecked = true;
         return ok(undefined);

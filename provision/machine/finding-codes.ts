@@ -74,7 +74,7 @@ export const PLANNING_FINDING_CODES = {
     hint: "disconnect the cloned disk; otherwise either disk could be the one that is written to",
   },
   adopted: {
-    meaning: "matching storage from an earlier installation is reused, and its data is kept",
+    meaning: "matching storage from an earlier installation is reused, and is not erased",
     hint: "no action is needed",
   },
   "point-not-empty": {
@@ -239,6 +239,11 @@ export const PLANNING_FINDING_CODES = {
   "k0s-too-old": {
     meaning: "the document uses a field that the image's k0s version does not support",
     hint: "install a newer image, or remove the field",
+  },
+  "old-datastore": {
+    meaning:
+      "a reused disk may hold an earlier datastore, which the first boot checks before it changes anything there",
+    hint: "if the first boot stops at it, choose a side with --prefer",
   },
   "old-k0s": {
     meaning: "/var/lib/k0s contains data from another k0s installation",

@@ -353,9 +353,11 @@ export const incompleteStorageError = (path: string, message: string): Finding =
   hint: "connect the missing disk, or erase the remaining data with wipe: true and --wipe-own",
 });
 
+export const DATA_IS_KEPT = " and its data is kept";
+
 export const adoptedStorageWarning = (path: string, subject: string): Finding => ({
   severity: "warning",
   code: "adopted",
   path,
-  message: `${subject} was created by an earlier installation and matches the document, so it is reused and its data is kept`,
+  message: `${subject} was created by an earlier installation and matches the document, so it is reused${DATA_IS_KEPT}`,
 });

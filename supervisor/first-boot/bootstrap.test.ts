@@ -34,6 +34,7 @@ describe("first boot", () => {
       "raid:data:config",
       "raid:data:filesystem",
       "mount:data",
+      "datastore",
       "k0s:config",
       "k0s:install",
       "k0s:start",

@@ -258,7 +258,11 @@ function createNodePorts(
       if (path === JOIN_TOKEN_FROM_FIELD && source !== undefined)
         recordJoinTokenSource(state.meta, host.random, source, secret);
     },
-    revoke: (certificates) => void recordRevocations(state, certificates, host.clock.nowMs()),
+    inheritFromToken: ({ revoked, restoredAtMs }) => {
+      recordRevocations(state, revoked, host.clock.nowMs());
+      if (restoredAtMs === undefined) state.meta.remove("joined-after-restore");
+      else state.meta.set("joined-after-restore", String(restoredAtMs));
+    },
     secrets,
     handover: createJoinCniHandoverDependencies(host, state),
     baseline: {

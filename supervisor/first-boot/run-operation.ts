@@ -19,6 +19,7 @@ import { ok } from "../../lib/core/result.ts";
 import { executeSteps } from "../../provision/machine/execute.ts";
 import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
 import { checkDisksUnchanged } from "./confirmed-disks.ts";
+import { findOpenConflicts } from "../../api/messages/restore-conflict.ts";
 
 const pollMs = 1_000;
 
@@ -137,7 +138,7 @@ function failOperation(services: BootstrapServices, run: OperationHandle | undef
   const [first = error.message] = text.split("\n");
   if (run !== undefined && state.operations.running()?.id === run.id) run.fail(text);
   state.events.add({ atMs, kind: "bootstrap-failed", severity: "error", message: first });
-  reporter.emit({ state: "failed", error: text.split("\n") });
+  reporter.emit({ state: "failed", error: text.split("\n"), conflicts: findOpenConflicts(error) });
 }
 
 /** Stores the document unless it is already the latest, and returns the time since which it has been the active one. */

@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import { parseJson } from "../../lib/core/json.ts";
+import type { RestoreConflict } from "../../api/restore-conflict.ts";
 
 export const bootstrapStatusPath = (runDir: string): string => `${runDir}/bootstrap.json`;
 
@@ -23,6 +24,8 @@ const schema = z.object({
   details: z.array(z.string()).readonly().optional(),
   /** The failure as lines of text: first the error chain, then details and hints. */
   error: z.array(z.string()).optional(),
+  /** The conflicts at which the first boot has failed. */
+  conflicts: z.custom<readonly RestoreConflict[]>(Array.isArray).optional(),
   warnings: z.array(z.string()).optional(),
   /** If no document was found, the locations that were searched, each with the reason it had none. */
   looked: z.array(z.string()).readonly().optional(),

@@ -18,11 +18,13 @@ import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
 import { lintRestoreFixedSettings } from "./datastore/fixed-settings.ts";
-import { listResourcesLostByRestore, toDocumentFields } from "./datastore/removals.ts";
+import { listResourcesLostByRestore } from "./datastore/removals.ts";
 import { findReachableStaleControllers } from "./datastore/stale-controllers.ts";
 import { type RestoreAddressInput, lintPinnedAddresses } from "./lint-addresses.ts";
 import type { PlannedRestore, RestoreDependencies } from "./model.ts";
 import { type K0sConsent, checkRestoreK0sChange } from "../../lib/bundle/k0s-change.ts";
+import { compareRestore } from "./comparison.ts";
+import { previewDatastore } from "./datastore/preview.ts";
 
 type Ports = Pick<RestoreDependencies, "host" | "version">;
 export type OwnRelease = Required<RestoreTargetRelease>;
@@ -30,9 +32,9 @@ type StaleControllers = RestoreRecord["former"];
 
 /** Checks what can be known before the backup is uploaded. This works on a live system too, and changes nothing. */
 export async function previewRestore(
-  ports: Ports,
+  ports: Ports & Pick<RestoreDependencies, "state">,
   document: Document,
-  backup: PrepareRestoreBody["backup"],
+  { backup, prefer }: Omit<PrepareRestoreBody, "document">,
   consent: K0sConsent | undefined,
 ): Promise<Result<PrepareRestoreAnswer, AppError>> {
   const [{ host }, { manifest }] = [ports, backup];
@@ -51,7 +53,7 @@ export async function previewRestore(
   if (hasErrors(findings)) return unfitFailure(findings, "correct the document, or choose another backup");
   const pinned = await checkPinnedAddresses(host, { document, manifest, isInService: false });
   if (!pinned.ok) return pinned;
-  const { machineId } = await readHostnameAndOsInfo(host);
+  const { machineId, hostname } = await readHostnameAndOsInfo(host);
   const former = await listStaleControllers(host, manifest, { machineId, addresses: {} });
   if (!former.ok) return former;
   const responding = await findReachableStaleControllers(host, { ...manifest, former: former.value });
@@ -63,10 +65,19 @@ export async function previewRestore(
     handedOver: undefined,
     strayStacks: [],
   });
+  const datastore = await previewDatastore(ports, document, { clusterId: manifest.cluster.id, at: undefined }, prefer);
+  if (!datastore.ok) return datastore;
   return ok({
     ...versions.value,
-    lost: removals.lost,
-    ...toDocumentFields(removals),
+    ...compareRestore({
+      manifest: undefined,
+      controllers: manifest.controllers.map(({ name }) => name),
+      hostname: document.node.name ?? hostname,
+      document,
+      removals,
+      newerNodes: [],
+      datastore: datastore.value,
+    }),
     warnings: [...versions.value.warnings, ...removals.warnings, ...pinned.value.map(formatFinding)],
     former: former.value.map((each) => ({ ...each, isAnswering: responding.includes(each) })),
   });

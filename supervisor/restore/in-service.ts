@@ -14,11 +14,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { buildK0sRestoreArchive } from "./datastore/archive.ts";
 import { deleteStaleControllerObjects } from "./datastore/stale-controllers.ts";
 import { runInSequence } from "./datastore/run-in-sequence.ts";
-import {
-  K0S_PATHS_REPLACED_BY_RESTORE,
-  RESTORE_CLEANUP_STEP,
-  RESTORE_UNPACK_STEP,
-} from "../../provision/first-boot/restore-plan.ts";
+import { RESTORE_CLEANUP_STEP, RESTORE_UNPACK_STEP } from "../../provision/first-boot/restore-plan.ts";
 import { ACCEPTED_BACKUP_PATH, readStagedBackupRange, type StagedBackupRange } from "./datastore/staged.ts";
 import { createRestoreEntryFilter, listEmptyK0sStacks, withoutEtcdCertificates } from "./datastore/stacks.ts";
 import {
@@ -35,7 +31,7 @@ import {
 } from "./datastore/swap.ts";
 import type { Requester } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import { recordRestoreTime, writeRestoreRecord } from "../../state/restored.ts";
+import { readLastRestoreTimeMs, recordRestoreTime, writeRestoreRecord } from "../../state/restored.ts";
 import {
   type OperationStartResult,
   beginOperation,
@@ -50,6 +46,8 @@ import type { PlannedRestore } from "./model.ts";
 import { deleteSetAsideFenceFile, moveFenceFileBack, setFenceFileAside } from "./fence.ts";
 import { startCleanupIfInterrupted } from "../volume-restore/operation.ts";
 import { rebindVolumes } from "../volume-restore/rebind.ts";
+import { noteRestoreOnDataDisk } from "./datastore/surviving.ts";
+import { DATASTORE_PATHS } from "../../api/datastore-disk.ts";
 
 const STEPS = {
   aside: { id: "restore:aside", title: `stop ${K0S_CONTROLLER_UNIT_NAME} and move its data aside` },
@@ -128,6 +126,9 @@ async function executeRestore(
 
 async function finish(node: NodePorts, run: OperationHandle): Promise<void> {
   recordRestoreTime(node.state.meta, node.host.clock.nowMs());
+  const document = createCurrentDocumentReader(node.state)()?.document;
+  // If this fails, the disk seems to be from before the restore, so a later first boot only stops and asks.
+  if (document) await noteRestoreOnDataDisk(node.host.files, document, readLastRestoreTimeMs(node.state.meta));
   const discarded = await run.step(STEPS.discard, () =>
     runInSequence([() => deleteSetAsideFenceFile(node), () => deleteOldDatastore(node)]),
   );
@@ -161,7 +162,7 @@ async function rollBack(node: NodePorts, run: OperationHandle | undefined, cause
  * mistaken for that data.
  */
 export async function checkK0sDataMounted(host: Host, document: Document): Promise<Result<void, AppError>> {
-  const missing = await findMissingMount(host, K0S_PATHS_REPLACED_BY_RESTORE, listDocumentMountPoints(document));
+  const missing = await findMissingMount(host, DATASTORE_PATHS, listDocumentMountPoints(document));
   if (!missing.ok || missing.value === undefined) return missing.ok ? ok(undefined) : missing;
   return fail(NOT_MOUNTED_CODE, `the k0s data is on ${missing.value}, which is not mounted`);
 }

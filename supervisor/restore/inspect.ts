@@ -50,9 +50,17 @@ import { readPredecessorNames } from "../../state/volume-restore.ts";
 import { selectRestoreScope } from "../../api/restore-scope.ts";
 import { listMissingUploadedBundles } from "../../provision/images/push.ts";
 import type { K0sConsent } from "../../lib/bundle/k0s-change.ts";
+import type { RestorePreferences } from "../../api/restore-conflict.ts";
+import { previewDatastore } from "./datastore/preview.ts";
 
 /** The first-boot findings that a node of the old cluster causes while it is running. */
 const OLD_CLUSTER_CODES: readonly string[] = ["cluster-exists", "vip-taken", "vrid-taken"];
+
+interface RestoreOptions {
+  readonly isRehearsal?: boolean;
+  readonly consent: K0sConsent | undefined;
+  readonly prefer?: RestorePreferences | undefined;
+}
 
 type InspectionResult = Promise<
   Result<Omit<PlannedRestore, "backup" | "responding" | "revoked" | "versions">, AppError>
@@ -66,7 +74,7 @@ export async function inspectAndPlanRestore(
   ports: RestoreDependencies,
   uploaded: UploadedBackup,
   documentText: string | undefined,
-  { isRehearsal = false, consent }: { readonly isRehearsal?: boolean; readonly consent: K0sConsent | undefined },
+  { isRehearsal = false, consent, prefer }: RestoreOptions,
 ): Promise<Result<PlannedRestore, AppError>> {
   const { host, state } = ports;
   if (isRehearsal && !isSpareMachine(state)) {
@@ -102,7 +110,16 @@ export async function inspectAndPlanRestore(
   const { document, hostname } = inspection.value;
   const predecessors = baseline === undefined ? undefined : readPredecessorNames(state.meta);
   const scope = selectRestoreScope(backup.manifest, hostname, predecessors);
-  const planned = { ...inspection.value, backup: { ...backup, k0s }, revoked: revoked.value, versions: versions.value };
+  const source = { clusterId: backup.manifest.cluster.id, at: backup.manifest.at };
+  const datastore = baseline === undefined ? await previewDatastore(ports, document, source, prefer) : undefined;
+  if (datastore?.ok === false) return datastore;
+  const planned = {
+    ...inspection.value,
+    ...(datastore && { datastore: datastore.value }),
+    backup: { ...backup, k0s },
+    revoked: revoked.value,
+    versions: versions.value,
+  };
   if (rehearsal !== undefined) return ok(toRehearsal(planned, rehearsal.value.record, scope));
   return ok({
     ...planned,
@@ -270,10 +287,11 @@ async function inspectBeforeFirstBoot(
 
 const createRestoreRecord = (
   { clock }: Host,
-  { datastore, controllers, at, notRunning = [], withoutQuorum }: BackupManifest,
+  { datastore, cluster, controllers, at, notRunning = [], withoutQuorum }: BackupManifest,
 ): Omit<RestoreRecord, "former"> => ({
   datastore,
   backupAtMs: Date.parse(at),
+  clusterId: cluster.id,
   controllers: controllers.map(({ name }) => name),
   workload: {
     sinceMs: Math.max(clock.nowMs(), Date.parse(at)),

@@ -15,6 +15,7 @@ import type { RestoreRecord } from "../../state/restored.ts";
 import type { RestoreUploadReceiver } from "./upload.ts";
 import type { VolumeRestoreScope } from "../../api/volume-restore.ts";
 import type { RestoreAnswer } from "../../api/restore.ts";
+import type { DatastorePreview } from "./datastore/surviving-plan.ts";
 
 export interface RestoreDependencies {
   readonly host: Host;
@@ -57,4 +58,6 @@ export interface PlannedRestore {
   readonly findings: readonly Finding[];
   /** The objects that k0s will delete because `document` differs from the backup's. */
   readonly removals: ResourcesLostByRestore;
+  /** Absent for a node in service. */
+  readonly datastore?: DatastorePreview;
 }

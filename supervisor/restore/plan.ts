@@ -2,10 +2,9 @@
 import { listReferencedSecretFiles } from "../../config/secret-files.ts";
 import { warnOfNotRunning } from "../../api/messages/backup-workloads.ts";
 import type { RestoreAnswer } from "../../api/restore.ts";
-import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { isK0sDataOnDataDisk } from "../../provision/first-boot/restore-plan.ts";
-import { toDocumentFields } from "./datastore/removals.ts";
+import { compareRestore } from "./comparison.ts";
 import type { PlannedRestore } from "./model.ts";
 import { RESTORE_WORKLOAD_TIMEOUT_MS } from "./progress.ts";
 
@@ -17,7 +16,6 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
   const isSameDocument = planned.text === backup.document;
   const known = [...(manifest.nodes ?? planned.nodes), hostname, ...restored.former.map(({ name }) => name)];
   const newerNodes = planned.nodes.filter((node) => !known.some((name) => name.toLowerCase() === node));
-  const deleted = restored.controllers.filter((name) => name.toLowerCase() !== hostname.toLowerCase());
   const elsewhere = [...new Set(manifest.volumes?.map(({ node }) => node))].filter(
     (node) => !volumeScope?.nodes.includes(node),
   );
@@ -32,34 +30,15 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
       ...(notRunning && { notRunning }),
     },
     ...(versions.k0s && { k0s: versions.k0s }),
-    lost: [
-      `every change to the cluster's objects since ${manifest.at}: objects created since then disappear, and deleted ones return`,
-      ...when(
-        manifest.withoutQuorum === true,
-        `possibly earlier changes too: ${manifest.hostname} had no etcd quorum when it made the backup`,
-      ),
-      ...removals.lost,
-      ...when(
-        newerNodes.length > 0,
-        `the Nodes that joined after the backup, until you run \`cctl restart WORKER k0sworker\`: ${newerNodes.join(", ")}`,
-      ),
-      ...when(
-        deleted.length > 0,
-        `the Nodes of the old controllers and their pods (Kubernetes recreates pods that have an owner): ${deleted.join(", ")}`,
-      ),
-      ...when(
-        !isInService,
-        `any k0s datastore, certificates and manifests left in ${K0S_DATA_DIR} or on its data disk`,
-      ),
-    ],
-    // The document of a node in service is the newer one.
-    ...toDocumentFields(isInService ? { ...removals, conflicts: [] } : removals),
-    kept: isInService
-      ? [
-          "the node's document, secrets, claim and disks",
-          `the files in volumes, unchanged (${volumeScope ? "`cctl volume restore` returns one to an earlier copy" : "backups do not include them"})`,
-        ]
-      : ["the machine's own claim, fingerprint and disk records"],
+    ...compareRestore({
+      manifest,
+      controllers: restored.controllers,
+      hostname,
+      document,
+      removals,
+      newerNodes,
+      datastore: planned.datastore,
+    }),
     warnings: [
       ...versions.warnings,
       ...warnOfNotRunning(notRunning),

@@ -11,6 +11,9 @@ import { STALE_PLAN_RESPONSE, inspectSelectedDisks } from "./plan-confirmation.t
 import { problem, type ErrorResponse, formatErrorForResponse } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 import { recordK0sConsent } from "../../state/k0s-consent.ts";
+import { DATASTORE_SUBJECT, type ExpectedCluster } from "../../api/datastore-disk.ts";
+import type { RestorePreferences } from "../../api/restore-conflict.ts";
+import { writeDatastoreRequest } from "../../state/first-boot-datastore.ts";
 
 /**
  * Returns true while bootstrap is changing the machine. A live system that has finished installing counts too, because
@@ -35,6 +38,8 @@ interface FirstBootDocument {
   readonly awaitsImages?: boolean;
   /** True if the machine may join as a controller with the next minor version of Kubernetes. */
   readonly hasK0sConsent?: boolean;
+  readonly prefer?: RestorePreferences | undefined;
+  readonly expectedCluster?: ExpectedCluster | undefined;
   readonly wipeOwnConsent?: WipeOwnConsent | undefined;
 }
 
@@ -68,6 +73,10 @@ export async function acceptFirstBootDocument(
   if (sent.awaitsImages === true) services.state.meta.set("awaits-images", "true");
   else services.state.meta.remove("awaits-images");
   recordK0sConsent(services.state.meta, sent.text, sent.hasK0sConsent === true);
+  writeDatastoreRequest(services.state.meta, {
+    side: sent.prefer?.[DATASTORE_SUBJECT],
+    expected: sent.expectedCluster,
+  });
   if (sent.wipeOwnConsent !== undefined) recordWipeOwnConsent(services.state, sent.wipeOwnConsent);
   const failure = await saveAndStart(services, sent);
   return failure === undefined ? ok(disks) : err(failure);

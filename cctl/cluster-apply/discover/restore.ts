@@ -10,6 +10,7 @@ import { withRestoredReplacements } from "../plan/restore.ts";
 import type { ApplySession } from "../session.ts";
 import { findRunningMachines, listSilentControllers } from "./old-machines.ts";
 import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
+import { selectMachinePreferences, toPreferField } from "../../../api/restore-conflict.ts";
 
 export const toPrepareRestoreBody = (
   { text }: RenderedMachine,
@@ -23,7 +24,8 @@ export async function dryRunRestore(
   backup: CheckedBackup,
 ): Promise<Known<PlannedRestore>> {
   const [body, consent] = [toPrepareRestoreBody(founder, backup), toK0sConsentHeader(session.request.k0sConsent)];
-  const response = await founder.client.post("/v1/restore/prepare?dryRun=true", body, consent);
+  const prefer = toPreferField(selectMachinePreferences(founder.machine.name, session.request.prefer));
+  const response = await founder.client.post("/v1/restore/prepare?dryRun=true", { ...body, ...prefer }, consent);
   if (!response.ok && hasErrorCode(response.error, "unreachable", "interrupted")) return response;
   const preview = response.ok
     ? ok(response.value.json)

@@ -20,6 +20,7 @@ import { dryRunRestore, resolveRestoreRequest } from "./restore.ts";
 import type { ReadSecret } from "../../actions/secrets.ts";
 import { openSecretReader, withBackedUpSecrets } from "./secrets.ts";
 import { addStrandedVolumes } from "./stranded-volumes.ts";
+import { withExpectedCluster } from "../plan/reused-datastore.ts";
 
 /** Changes nothing, apart from claiming the new machines and having them generate their mesh keys. */
 export async function discoverCluster(session: ApplySession): Promise<Known<ClusterSnapshot>> {
@@ -58,7 +59,7 @@ async function inspectCluster(
   const tried = await dryRunMachines(rendered.value, { ...facts, isUnfinished }, readSecret);
   const supplied = tried.ok ? await findImageBundles(session, tried.value) : tried;
   if (!supplied.ok) return supplied;
-  const planned = { ...facts, ...backups.value, machines: supplied.value };
+  const planned = withExpectedCluster({ ...facts, ...backups.value, machines: supplied.value }, record.get().clusterId);
   const checked = await checkDepartures(session, planned, leaving.value);
   const departures = await addStrandedVolumes(session, planned.machines, checked);
   const withVolumes = await planVolumeRestores(session, planned);

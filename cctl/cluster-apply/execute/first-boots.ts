@@ -33,6 +33,8 @@ import { type ApplySession, findCurrentClient, interruptedFailure } from "../ses
 import { followMovedMachine } from "./save-machines.ts";
 import { createFirstBootUploader } from "./uploads.ts";
 import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
+import { isDatastoreOnDataDisk } from "../../../api/datastore-disk.ts";
+import { toDatastoreFields } from "../plan/conflicts.ts";
 
 /** With many machines, each is polled less often, so that the total rate of requests stays the same. */
 const MACHINES_AT_FULL_RATE = 20;
@@ -89,7 +91,13 @@ export async function runFirstBoots(
     if (result.ok) {
       joined.add(one);
       finished.add(one);
-      run.changes.set(one, "", one.machine.name === plan.founder ? "created the cluster" : "joined the cluster");
+      run.changes.set(
+        one,
+        "",
+        one.machine.name === plan.founder
+          ? `${plan.expectedCluster ? "started" : "created"} the cluster`
+          : "joined the cluster",
+      );
       if (!isController(one)) return;
       issuers.push(result.value);
       if (issuers.length === 1) prepareTokens();
@@ -131,7 +139,13 @@ export async function restoreFounder(
     return signal.aborted
       ? interruptedFailure()
       : summarizeFailures([founder], new Map([[founder, restored.error]]), new Set());
-  run.changes.set(founder, "", `restored the cluster from ${backup.name}`);
+  const status = isDatastoreOnDataDisk(founder.document) ? await restored.value.get("/v1/node") : undefined;
+  const usesDisk = status?.ok === true && status.value.json.restore?.usesDisk === true;
+  run.changes.set(
+    founder,
+    "",
+    `restored the cluster from ${usesDisk ? "the datastore on its data disk" : backup.name}`,
+  );
   return restored;
 }
 
@@ -141,7 +155,12 @@ async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan)
   const received: PlannedMachine[] = [];
   const send = async (one: PlannedMachine): Promise<void> => {
     const { machine, client, text, secrets, current, answer, bundles = [] } = one;
-    const body = { document: text, secrets, ...(plan.request.acknowledgesPatch ? { acknowledge: true } : {}) };
+    const body = {
+      document: text,
+      secrets,
+      ...(plan.request.acknowledgesPatch ? { acknowledge: true } : {}),
+      ...toDatastoreFields(plan, one),
+    };
     const prepared = await prepareFirstBoot(session, plan, one);
     const headers = {
       ...toK0sConsentHeader(plan.request.k0sConsent),
@@ -210,6 +229,7 @@ async function bringIntoService(
     intervalMs,
     signal,
     onJoined,
+    machine: machine.name,
     report: (activity) => report(machine.name, activity),
     upload: createFirstBootUploader(run, planned, backup, session.request),
     token:

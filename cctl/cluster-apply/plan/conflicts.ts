@@ -2,24 +2,58 @@
 import { requireChoices } from "../../../api/messages/restore-conflict.ts";
 import {
   type RestoreConflict,
+  type RestorePreferences,
   qualifyConflict,
   resolveConflict,
   selectMachinePreferences,
+  withShownChoices,
 } from "../../../api/restore-conflict.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { type ClusterSnapshot, type PlannedMachine, problemFromError } from "../model.ts";
+import { DATASTORE_SUBJECT, isDatastoreOnDataDisk } from "../../../api/datastore-disk.ts";
+import type { ApplyBody } from "../../../api/wire.ts";
 
-type Snapshot = Pick<ClusterSnapshot, "machines" | "founder" | "restore" | "request">;
+type Snapshot = Pick<ClusterSnapshot, "machines" | "founder" | "restore" | "request" | "expectedCluster">;
 
-export function listMachineConflicts(
+/**
+ * Only the plan of a restore reads the datastore itself. Otherwise the last attempt's report stands in, unless the
+ * document has changed, or the operator has chosen a side whose obstacle may be gone by now.
+ */
+function listReportedConflicts({ status, current, text }: PlannedMachine, preferences: RestorePreferences) {
+  return (current?.text === text ? (status.setup?.conflicts ?? []) : []).filter(
+    ({ subject, sides }) =>
+      subject === DATASTORE_SUBJECT && !sides.some(({ id, instead }) => id === preferences[subject] && instead),
+  );
+}
+
+function resolveMachineConflicts(
   { founder, restore, request }: Snapshot,
-  { machine: { name }, volumeRestore }: PlannedMachine,
+  one: PlannedMachine,
 ): readonly RestoreConflict[] {
+  const { name } = one.machine;
   const ofBackup = name === founder && restore?.preview.ok === true ? restore.preview.value.conflicts : undefined;
   const preferences = selectMachinePreferences(name, request.prefer);
-  return [...(ofBackup ?? []), ...(volumeRestore?.plan.conflicts ?? [])].map((conflict) =>
-    qualifyConflict(name, resolveConflict(conflict, preferences)),
+  const reported = name === founder && restore !== undefined ? [] : listReportedConflicts(one, preferences);
+  return [...(ofBackup ?? []), ...reported, ...(one.volumeRestore?.plan.conflicts ?? [])].map((conflict) =>
+    resolveConflict(conflict, preferences),
   );
+}
+
+export const listMachineConflicts = (snapshot: Snapshot, one: PlannedMachine): readonly RestoreConflict[] =>
+  resolveMachineConflicts(snapshot, one).map((conflict) => qualifyConflict(one.machine.name, conflict));
+
+/** Returns the fields that tell a first boot what to do with a datastore on a reused disk. An older node refuses them. */
+export function toDatastoreFields(
+  snapshot: Snapshot,
+  one: PlannedMachine,
+): Pick<ApplyBody, "prefer" | "expectedCluster"> {
+  const { founder, request, expectedCluster } = snapshot;
+  const preferences = selectMachinePreferences(one.machine.name, request.prefer);
+  const side = withShownChoices(preferences, resolveMachineConflicts(snapshot, one))[DATASTORE_SUBJECT];
+  return {
+    ...(side !== undefined && isDatastoreOnDataDisk(one.document) && { prefer: { [DATASTORE_SUBJECT]: side } }),
+    ...(one.machine.name === founder && expectedCluster && { expectedCluster }),
+  };
 }
 
 export const listConflicts = (snapshot: Snapshot): readonly RestoreConflict[] =>

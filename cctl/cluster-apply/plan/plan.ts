@@ -264,16 +264,19 @@ function changeDocuments(snapshot: ClusterSnapshot, interim?: InterimDocuments):
 const chooseBatchSize = (workerCount: number): number =>
   Math.max(DEFAULT_BATCH_SIZE, Math.ceil(workerCount / MAX_DEFAULT_BATCHES));
 
-function joinNewMachines({ machines, founder, restore }: ClusterSnapshot): ApplyPhase {
+function joinNewMachines({ machines, founder, restore, expectedCluster }: ClusterSnapshot): ApplyPhase {
   const nodes = machines.filter(needsFirstBoot);
   const joining = nodes.filter(({ machine }) => machine.name !== founder);
   const [controllers, workers] = [joining.filter(isController), joining.filter((one) => !isController(one))];
   const restoring = nodes.filter(({ volumeRestore }) =>
     volumeRestore?.plan.items.some(({ action }) => action === "restore"),
   );
+  const founding = expectedCluster
+    ? `start the cluster whose datastore is on the reused disk of ${founder}${expectedCluster.hasWorkers ? "" : ", or create one if there is none"}`
+    : `create the cluster on ${founder}`;
   const steps = [
     ...(restoring.length === 0 ? [] : [`restore the volume data of ${formatLabels(restoring)}`]),
-    ...(founder === undefined || restore !== undefined ? [] : [`create the cluster on ${founder}`]),
+    ...(founder === undefined || restore !== undefined ? [] : [founding]),
     ...(controllers.length === 0 ? [] : [`join the controllers, one at a time: ${formatLabels(controllers)}`]),
     ...(workers.length === 0 ? [] : [`join the workers: ${formatLabels(workers)}`]),
   ];

@@ -3,7 +3,12 @@
  * until the workload runs.
  */
 import { requireChoices } from "../../../api/messages/restore-conflict.ts";
-import { type RestorePreferences, resolveConflict } from "../../../api/restore-conflict.ts";
+import {
+  type RestorePreferences,
+  resolveConflict,
+  toPreferField,
+  withShownChoices,
+} from "../../../api/restore-conflict.ts";
 import type { RestoreAnswer, RestoreBody } from "../../../api/restore.ts";
 import type { BackupManifest } from "../../../lib/archive/model.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
@@ -39,6 +44,9 @@ import {
 import { restorePlannedVolume } from "./volume.ts";
 import { type Change, type ChangeOutcome, runNodeChange } from "../../shell/change.ts";
 import { VERSION_SKEW_FLAG, readK0sConsent, toK0sConsentHeader } from "../../cli/k0s-consent.ts";
+import { isDiskDatastoreChosen } from "../../../api/datastore-disk.ts";
+import { pollUntil } from "../../../lib/wait/poll.ts";
+import { explainStopAtConflicts } from "../../cluster/first-boot-conflicts.ts";
 
 /** The time a slow machine may need from receiving its document to starting the first-boot operation. */
 const FIRST_BOOT_START_TIMEOUT_MS = 5 * 60_000;
@@ -129,7 +137,11 @@ async function planRestore(
   isDryRun: boolean,
 ): Promise<Result<Change, AppError>> {
   const { context, client, node } = session;
-  const planned = await client.post("/v1/restore?dryRun=true", body, session.consent);
+  const planned = await client.post(
+    "/v1/restore?dryRun=true",
+    { ...body, ...toPreferField(session.prefer) },
+    session.consent,
+  );
   if (!planned.ok && isUnknownBodyField(planned.error, "rehearse")) {
     return fail("too-old", `${client.label} runs a release that cannot rehearse a restore; nothing was changed`, {
       hint: "install the machine from the ISO of this release",
@@ -161,8 +173,9 @@ async function planRestore(
       ) + nextSteps,
     data: { ...plan, ...(volumeData && { volumeData }) },
     error: allowed.ok ? undefined : allowed.error,
-    question: `${plan.rehearsal ? "Rehearse restoring" : "Restore"} cluster ${plan.backup.cluster} to its state at ${plan.backup.at}`,
-    execute: () => startRestore(session, body, withData.value),
+    question: `${plan.rehearsal ? "Rehearse restoring" : "Restore"} cluster ${plan.backup.cluster} ${isDiskDatastoreChosen(conflicts) ? "from the datastore on its data disk" : `to its state at ${plan.backup.at}`}`,
+    execute: () =>
+      startRestore(session, { ...body, ...toPreferField(withShownChoices(session.prefer, conflicts)) }, withData.value),
   });
 }
 
@@ -203,7 +216,8 @@ async function followRestore(
   operation: string | undefined,
 ): Promise<Result<unknown, AppError>> {
   const { context, client, node } = session;
-  const follow = async () => (operation === undefined ? ok(undefined) : followOperation(context, client, operation));
+  const follow = async () =>
+    operation === undefined ? ok(undefined) : followRestoreOperation(context, client, operation);
   if (answer.rehearsal !== undefined) {
     const started = await unlockVolumesDuring(context, session.volumeData, () => client, follow);
     const timeoutMs = session.timeoutMs ?? (answer.workloadTimeoutSeconds ?? 0) * 1000;
@@ -220,6 +234,23 @@ async function followRestore(
   // Workers that are missing may be just what the file has to bring back.
   if (isFileManaged) printIfText(context, CLUSTER_APPLY_NEXT_STEP);
   return running;
+}
+
+async function followRestoreOperation(
+  context: CctlContext,
+  client: NodeClient,
+  id: string,
+): Promise<Result<unknown, AppError>> {
+  const followed = await followOperation(context, client, id);
+  if (followed.ok || followed.error.code !== "operation") return followed;
+  // The node publishes its status a moment after the operation has failed.
+  const status = await pollUntil(
+    context.clock,
+    { intervalMs: 200, timeoutMs: 5_000, signal: context.io.signal },
+    () => client.get("/v1/node"),
+    (response) => !response.ok || response.value.json.setup?.state !== "running",
+  );
+  return err((status.ok ? explainStopAtConflicts(status.value.json) : undefined) ?? followed.error);
 }
 
 /** Waits for the first-boot operation, which a different process on the node starts, and returns its ID. */

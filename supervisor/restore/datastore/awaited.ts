@@ -4,6 +4,7 @@ import type { NodeAnswer } from "../../../api/wire.ts";
 import { readAwaitedBackup } from "../../../state/awaited.ts";
 import { readRestoreRecord } from "../../../state/restored.ts";
 import { type FirstBootRestoreDependencies, stagedArchiveInfoPath } from "./first-boot.ts";
+import { readDatastoreDecision } from "../../../state/first-boot-datastore.ts";
 
 type Ports = Pick<FirstBootRestoreDependencies, "host" | "paths" | "state">;
 
@@ -29,5 +30,11 @@ export async function readAwaitedRestore(
   if (awaited === undefined || (setup === undefined && readRestoreRecord(meta)?.firstBoot === undefined))
     return undefined;
   const isUploadDue = setup?.message === AWAITED_BACKUP_MESSAGE && (await isAwaitedBackupMissing(ports));
-  return { backup: awaited.name, clusterID: awaited.clusterId, ...(isUploadDue && { isUploadDue }) };
+  const usesDisk = readDatastoreDecision(meta)?.outcome === "kept";
+  return {
+    backup: awaited.name,
+    clusterID: awaited.clusterId,
+    ...(usesDisk && { usesDisk }),
+    ...(isUploadDue && { isUploadDue }),
+  };
 }

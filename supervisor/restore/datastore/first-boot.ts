@@ -1,4 +1,4 @@
-/** Implements the two extra steps of a first boot that restores a backup: one before k0s starts and one after. */
+/** Implements the extra steps of a first boot that restores a backup or reuses a disk, before k0s starts and after. */
 import { RESERVED_K0S_STACK_NAMES } from "../../../config/names.ts";
 import { K0S_CONFIG_PATH, k0sArgvForDisplay } from "../../../k0s/paths.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
@@ -7,7 +7,12 @@ import { ok, type Result } from "../../../lib/core/result.ts";
 import { runInSequence } from "./run-in-sequence.ts";
 import type { StepExecutorsByKind } from "../../../lib/core/step.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
-import { recordRestoreTime, readRestoreRecord, writeRestoreRecord } from "../../../state/restored.ts";
+import {
+  readLastRestoreTimeMs,
+  recordRestoreTime,
+  readRestoreRecord,
+  writeRestoreRecord,
+} from "../../../state/restored.ts";
 import { buildK0sRestoreArchive } from "./archive.ts";
 import { deleteStaleControllerObjects, findReachableStaleControllers } from "./stale-controllers.ts";
 import { refuseIfStaleControllersReachable } from "../../../api/messages/stale-controllers.ts";
@@ -27,6 +32,10 @@ import { readVolumeRestoreRecord } from "../../../state/volume-restore.ts";
 import { type FirstBootVolumeDependencies, createVolumeRestoreExecutor } from "../../volume-restore/first-boot.ts";
 import { isolateRehearsal } from "./isolate.ts";
 import { rebindVolumes } from "../../volume-restore/rebind.ts";
+import { isDatastoreOnDataDisk } from "../../../api/datastore-disk.ts";
+import { readDatastoreDecision, writeDatastoreDecision } from "../../../state/first-boot-datastore.ts";
+import { createDatastoreCheckExecutor } from "./check-step.ts";
+import { noteRestoreOnDataDisk } from "./surviving.ts";
 
 /**
  * Returns the path of the file in which the API tells bootstrap where the k0s archive is within the staged backup. The
@@ -57,7 +66,7 @@ export async function checkStagedBackupAvailable({
 }
 
 export interface FirstBootRestoreDependencies extends DatastoreSwapDependencies {
-  readonly state: Pick<NodeStateStore, "meta" | "handover">;
+  readonly state: Pick<NodeStateStore, "meta" | "handover" | "operations">;
 }
 
 export function createRestoreExecutors(
@@ -67,15 +76,20 @@ export function createRestoreExecutors(
 ): StepExecutorsByKind<RestoreStep> {
   const { host, paths, state } = ports;
   const document = withRehearsalCopies(ownDocument, readRestoreRecord(state.meta));
-  let isTidy = false;
+  let [isSkipped, isTidy] = [false, false];
   return {
+    "restore:datastore": createDatastoreCheckExecutor(state, document, warn),
     "restore:unpack": {
       argv: () => [k0sArgvForDisplay("restore", "-")],
-      check: async () => ok(readRestoreRecord(state.meta)?.firstBoot?.isUnpacked === true ? "done" : "todo"),
+      check: async () =>
+        ok(isSkipped || readRestoreRecord(state.meta)?.firstBoot?.isUnpacked === true ? "done" : "todo"),
       run: async ({ restored, stacks }) => {
         // Check again, because controllers behind an overlay network are reachable only now.
         const noOldControllers = refuseIfStaleControllersReachable(await findReachableStaleControllers(host, restored));
         if (!noOldControllers.ok) return noOldControllers;
+        const decision = isDatastoreOnDataDisk(document) ? readDatastoreDecision(state.meta) : undefined;
+        isSkipped = decision?.outcome === "kept";
+        if (isSkipped) return ok(undefined);
         const archiveInfo = await host.files.readText(stagedArchiveInfoPath(paths));
         if (!archiveInfo.ok) return archiveInfo;
         const k0s = readStagedBackupRange(
@@ -90,6 +104,8 @@ export function createRestoreExecutors(
           warn,
         });
         const { rehearsal } = restored;
+        if (decision?.outcome === "to-replace")
+          writeDatastoreDecision(state.meta, { ...decision, outcome: "replaced" });
         const unpacked = await runInSequence([
           ...(rehearsal === undefined ? [] : [() => isolateRehearsal(ports, rehearsal.rules)]),
           () => setOldDatastoreAside(ports),
@@ -117,6 +133,7 @@ export function createRestoreExecutors(
         if (handedOver !== undefined) state.handover.finish(handedOver);
         recordRestoreTime(state.meta, host.clock.nowMs());
         const tidied = await runInSequence([
+          () => noteRestoreOnDataDisk(host.files, document, readLastRestoreTimeMs(state.meta)),
           () => commitDatastoreSwap(ports),
           () => deleteOldDatastore(ports),
           () => host.files.remove(ACCEPTED_BACKUP_PATH),

@@ -3,7 +3,6 @@
  * pure.
  */
 import type { RestoreConflict } from "../../../api/restore-conflict.ts";
-import type { RestoreAnswer } from "../../../api/restore.ts";
 import type { Document, ManifestStack } from "../../../config/document.ts";
 import { getValueAtPath } from "../../../config/path.ts";
 import { buildClusterConfig } from "../../../k0s/cluster-config.ts";
@@ -160,15 +159,3 @@ export function listResourcesLostByRestore(comparison: RestoreDocumentComparison
     documentChanges: listDocumentChanges(before, after),
   };
 }
-
-/** Returns the fields that a response has only if the documents differ. */
-export const toDocumentFields = ({
-  conflicts,
-  documentChanges,
-}: Pick<ResourcesLostByRestore, "conflicts" | "documentChanges">): Pick<
-  RestoreAnswer,
-  "conflicts" | "documentChanges"
-> => ({
-  ...(conflicts.length > 0 && { conflicts }),
-  ...(documentChanges.length > 0 && { documentChanges }),
-});

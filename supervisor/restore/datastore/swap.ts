@@ -22,7 +22,7 @@ import type { NodePaths } from "../../../lib/core/paths.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { runInSequence } from "./run-in-sequence.ts";
-import { K0S_PATHS_REPLACED_BY_RESTORE } from "../../../provision/first-boot/restore-plan.ts";
+import { DATASTORE_PATHS } from "../../../api/datastore-disk.ts";
 import { restoreInProgressPath } from "../../node/k0s-hold.ts";
 
 export const K0S_CONTROLLER_UNIT_NAME = "k0scontroller";
@@ -30,6 +30,8 @@ export const K0S_CONTROLLER_UNIT_NAME = "k0scontroller";
 const MOVING = `${K0S_DATA_DIR}/restore-moving`;
 const OLD = `${K0S_DATA_DIR}/restore-old`;
 const SPENT = `${K0S_DATA_DIR}/restore-spent`;
+/** An interrupted restore may leave the only complete datastore in one of these. */
+export const SET_ASIDE_DIRECTORIES = [MOVING, OLD];
 const PRIVATE = { mode: 0o700 } as const;
 /** k0s checks and rebuilds the whole datastore, on a disk that may be slow. */
 const RESTORE_TIMEOUT_MS = 15 * 60_000;
@@ -105,11 +107,11 @@ const moveBack = ({ host }: DatastoreSwapDependencies): StepResult =>
     () =>
       ifExists(host, OLD, () =>
         runInSequence([
-          ...K0S_PATHS_REPLACED_BY_RESTORE.map((path) => () => removeIfExists(host, path)),
+          ...DATASTORE_PATHS.map((path) => () => removeIfExists(host, path)),
           () => host.files.rename(OLD, MOVING),
         ]),
       ),
-    ...K0S_PATHS_REPLACED_BY_RESTORE.map((path) => () => renameIfExists(host, setAsidePath(path), path)),
+    ...DATASTORE_PATHS.map((path) => () => renameIfExists(host, setAsidePath(path), path)),
     () => removeIfExists(host, MOVING),
   ]);
 
@@ -131,7 +133,7 @@ export async function setOldDatastoreAside(ports: DatastoreSwapDependencies): St
     // as root.
     () => host.files.mkdir(K0S_DATA_DIR, { mode: 0o755 }),
     () => host.files.mkdir(MOVING, PRIVATE),
-    ...K0S_PATHS_REPLACED_BY_RESTORE.map((path) => () => renameIfExists(host, path, setAsidePath(path))),
+    ...DATASTORE_PATHS.map((path) => () => renameIfExists(host, path, setAsidePath(path))),
     () => host.files.rename(MOVING, OLD),
   ]);
 }

@@ -30,6 +30,7 @@ import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
+import { readLastRestoreTimeMs } from "../../../state/restored.ts";
 
 const MAX_TOKEN_LIFETIME_MS = 24 * 3_600_000;
 const MIN_TOKEN_LIFETIME_MS = 60_000;
@@ -171,7 +172,11 @@ async function handleCreateJoinToken({
   const { host } = services;
   const atMs = host.clock.nowMs();
   const plain = await createK0sJoinToken(host, { role: body.role, lifetimeMs });
-  const settings = { kubeletDirectory: kubeletDirectoryOf(document), revoked: services.state.claim.revoked() };
+  const settings = {
+    kubeletDirectory: kubeletDirectoryOf(document),
+    revoked: services.state.claim.revoked(),
+    restoredAtMs: readLastRestoreTimeMs(services.state.meta),
+  };
   const created = plain.ok ? addClusterSettingsToToken(plain.value, settings) : plain;
   // With HA, k0s puts this controller's address in the token, but the controller may be gone when the token is used.
   const rewritten =

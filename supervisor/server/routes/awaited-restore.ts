@@ -24,6 +24,7 @@ import { MAX_DOCUMENT_BODY_BYTES, type Route, type RouteContext, defineRouteWith
 import type { ApiServices } from "../services.ts";
 import { streamedFileResponse } from "../streamed-file.ts";
 import { readK0sConsentHeader } from "../k0s-consent.ts";
+import { preferSchema } from "./volume-restore.ts";
 
 const documentSchema = z.string().meta({ description: "the document for the first boot" });
 
@@ -50,6 +51,7 @@ const prepareSchema = z.strictObject({
     }),
     document: z.string().meta({ description: "the document in the backup" }),
   }),
+  prefer: preferSchema,
 });
 
 const refuse = (error: AppError, status: 404 | 409 | 503 = 409): ErrorResponse =>
@@ -124,7 +126,7 @@ async function openDestinations(
 
 async function handlePrepare({
   services,
-  body: { backup, document: text },
+  body: { backup, prefer, document: text },
   isDryRun,
   note,
   header,
@@ -140,7 +142,7 @@ async function handlePrepare({
       "the node has started its first boot without this backup; wait for its end, then run `cctl reset NODE`";
     return problem(409, message, { reason: "busy" });
   }
-  const preview = await previewRestore(services, document.value, backup, readK0sConsentHeader({ header }));
+  const preview = await previewRestore(services, document.value, { backup, prefer }, readK0sConsentHeader({ header }));
   if (!preview.ok) return refuse(preview.error);
   if (isDryRun) return jsonResponse(200, preview.value);
   const alone = refuseIfStaleControllersReachable(preview.value.former.filter(({ isAnswering }) => isAnswering));

@@ -98,6 +98,17 @@ export const applyRequestBodySchema = z.strictObject({
     .optional()
     .meta({ description: "the manifest stacks from which the document may drop objects, which k0s then deletes" }),
   secrets: requestSecretsSchema.optional(),
+  prefer: z.record(z.string(), z.string()).optional().meta({
+    description: "for the subject `datastore`, the side that the first boot takes if a reused disk holds one",
+  }),
+  expectedCluster: z
+    .strictObject({
+      id: z.hex().min(8).optional(),
+      backup: z.string().max(255).optional(),
+      hasWorkers: z.boolean().optional(),
+    })
+    .optional()
+    .meta({ description: "the first boot stops unless a datastore on a reused disk is the newest of this cluster" }),
 });
 type ApplyConfigRequest = z.output<typeof applyRequestBodySchema>;
 
@@ -262,7 +273,7 @@ async function acceptBeforeBootstrap(
     consequences: [describeFirstBootConsequence(services, document)],
     warnings: findings,
   };
-  const { secrets = {}, confirmation } = context.body;
+  const { secrets = {}, confirmation, prefer, expectedCluster } = context.body;
   const linkHints = (context.header("corium-interface") ?? "").toLowerCase().match(/[^\s,]+/g) ?? [];
   const hasK0sConsent = readK0sConsentHeader(context) !== undefined;
   if (isDryRun)
@@ -281,6 +292,8 @@ async function acceptBeforeBootstrap(
     confirmedLink,
     awaitsImages: context.header("corium-await") === "images",
     hasK0sConsent,
+    prefer,
+    expectedCluster,
     isConfirmed: (disks) =>
       confirmation === undefined ||
       confirmation === computePlanConfirmation(currentEtag(services.state), text, disks, confirmedLink),

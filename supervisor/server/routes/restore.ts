@@ -31,7 +31,7 @@ import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 import { VOLUMES_NOT_REQUESTED_WARNING } from "../../../api/messages/volume-restore.ts";
 import { prepareVolumeRestore } from "../../volume-restore/first-boot.ts";
-import { volumeKeysSchema } from "./volume-restore.ts";
+import { preferSchema, volumeKeysSchema } from "./volume-restore.ts";
 import { type AwaitedBackup, readAwaitedBackup } from "../../../state/awaited.ts";
 import { isAwaitedBackupMissing } from "../../restore/datastore/awaited.ts";
 import type { RestoreService } from "../../restore/model.ts";
@@ -52,6 +52,7 @@ const restoreSchema = z.strictObject({
   rehearse: z.boolean().optional().meta({
     description: "restores an isolated copy that cannot affect the original, on a machine without a document",
   }),
+  prefer: preferSchema,
 });
 type RestoreRequestBody = z.output<typeof restoreSchema>;
 
@@ -162,7 +163,11 @@ async function handleRestore(context: RouteContext<RestoreRequestBody>): Promise
   if (awaited !== undefined && !isRehearsal)
     return handleAwaitedBackup(context, { ports, awaited, uploaded: uploaded.value });
   const consent = readK0sConsentHeader(context);
-  const planned = await inspectAndPlanRestore(ports, uploaded.value, body.document, { isRehearsal, consent });
+  const planned = await inspectAndPlanRestore(ports, uploaded.value, body.document, {
+    isRehearsal,
+    consent,
+    prefer: body.prefer,
+  });
   if (!planned.ok) return toProblemResponse(planned.error);
   const lockedOut = refuseIfBackupRevokesCaller(context, planned.value.revoked);
   if (lockedOut !== undefined) return lockedOut;
@@ -201,7 +206,13 @@ async function handleRestore(context: RouteContext<RestoreRequestBody>): Promise
       prepared?.ok === false ? prepared : await stageRestoreForFirstBoot(ports, { ...planned.value, restored });
     if (!staged.ok) return problem(503, formatError(staged.error), { reason: "not-written" });
     const { text, document } = planned.value;
-    const saved = await acceptFirstBootDocument(services, { text, document, requester, origin: "apply" });
+    const saved = await acceptFirstBootDocument(services, {
+      text,
+      document,
+      requester,
+      origin: "apply",
+      prefer: body.prefer,
+    });
     return saved.ok ? jsonResponse(202, restoring) : saved.error;
   }
   const started = startInServiceRestore(ports, planned.value, requester);

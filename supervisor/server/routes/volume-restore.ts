@@ -34,13 +34,15 @@ const passwordsSchema = z.strictObject({
   }),
 });
 
+export const preferSchema = z.record(z.string(), z.string()).optional().meta({
+  description: "the ID of the chosen side for each subject in `conflicts`; the subject `*` stands for all others",
+});
+
 export const volumeKeysSchema = passwordsSchema.extend({
   mode: z.enum(["all", "readable", "none"]).meta({
     description: "`all` stops at a copy that cannot be read, `readable` takes an older one, `none` restores no data",
   }),
-  prefer: z.record(z.string(), z.string()).optional().meta({
-    description: "the ID of the chosen side for each subject in `conflicts`; the subject `*` stands for all others",
-  }),
+  prefer: preferSchema,
 });
 
 const prepareSchema = volumeKeysSchema.extend({
