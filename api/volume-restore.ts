@@ -67,6 +67,8 @@ export interface VolumeSnapshot {
   readonly sequence?: number;
   /** True if `at` is in the future by the node's clock. */
   readonly isFromFuture?: boolean;
+  /** The claims that had earlier copies, and that the document excluded when this copy was made. */
+  readonly excluded?: readonly string[];
 }
 
 export interface VolumeRestoreItem {
@@ -77,6 +79,12 @@ export interface VolumeRestoreItem {
   readonly action: "restore" | "overwrite" | "keep" | "no-copy" | "skip" | "empty";
   /** True if the action is `empty` because `backup.volumes.exclude` leaves the claim out. */
   readonly isExcluded?: boolean;
+  /**
+   * How the data on the machine compares with `snapshot`. `continues`: the copy was made from it or restored onto it.
+   * `same`: its files match. `restored`: an earlier attempt of this restore has put it there. `conflict`: the operator
+   * has yet to choose. `chosen`: the operator has chosen the disk. `pending`: the first boot will compare them.
+   */
+  readonly comparison?: "continues" | "same" | "restored" | "conflict" | "chosen" | "pending";
   /** Absent for `restore` if the machine can read the destination only once it has set up its disks and network. */
   readonly snapshot?: VolumeSnapshot;
 }

@@ -7,6 +7,7 @@ import type { ExecResult, Host } from "../lib/core/ports.ts";
 import { err, ok, type Result } from "../lib/core/result.ts";
 import { resticArgv, resticBackupArgs, resticEnvironment } from "./argv.ts";
 import type {
+  ListedFile,
   ResticBackupRequest,
   ResticBackupSummary,
   ResticLock,
@@ -14,7 +15,15 @@ import type {
   ResticSnapshot,
   SkippedFile,
 } from "./model.ts";
-import { parseBackupSummary, parseIds, parseLock, parseSkippedFiles, parseSnapshots, resticError } from "./parse.ts";
+import {
+  parseBackupSummary,
+  parseIds,
+  parseListedFiles,
+  parseLock,
+  parseSkippedFiles,
+  parseSnapshots,
+  resticError,
+} from "./parse.ts";
 
 type ExecHost = Pick<Host, "exec">;
 type Outcome<T = void> = Promise<Result<T, AppError>>;
@@ -84,6 +93,16 @@ export async function listSnapshots(host: ExecHost, repository: ResticRepository
     return err(resticError("snapshots", result.value));
   const snapshots = parseSnapshots(result.value.stdout);
   return snapshots === undefined ? unexpectedOutput("snapshots") : ok(snapshots);
+}
+
+export async function listSnapshotFiles(
+  host: ExecHost,
+  repository: ResticRepository,
+  { id, path }: Pick<ResticSnapshot, "id" | "path">,
+): Outcome<readonly ListedFile[]> {
+  const result = await callRestic(host, repository, ["ls", "--json", "--no-lock", "--", id]);
+  if (!result.ok) return result;
+  return result.value.truncated ? unexpectedOutput("ls") : ok(parseListedFiles(result.value.stdout, path));
 }
 
 /** Adds tags to a snapshot, which gives it a new ID. restic only warns if that fails, so list the snapshots afterwards. */

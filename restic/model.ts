@@ -50,6 +50,15 @@ export interface SkippedFile {
   readonly hasVanished: boolean;
 }
 
+/** Anything but a directory. */
+export interface ListedFile {
+  /** The path below the directory that was saved. */
+  readonly name: string;
+  /** 0 unless it is a regular file. */
+  readonly sizeBytes: number;
+  readonly modifiedNs: bigint;
+}
+
 export interface ResticLock {
   readonly hostname: string;
   readonly atMs: number;

@@ -4,7 +4,7 @@ import { z } from "zod";
 import { type AppError, appError } from "../lib/core/app-error.ts";
 import { parseJson } from "../lib/core/json.ts";
 import type { ExecResult } from "../lib/core/ports.ts";
-import type { ResticBackupSummary, ResticLock, ResticSnapshot, SkippedFile } from "./model.ts";
+import type { ListedFile, ResticBackupSummary, ResticLock, ResticSnapshot, SkippedFile } from "./model.ts";
 
 const ENOENT = 2;
 const MAX_REASON_LENGTH = 300;
@@ -24,6 +24,7 @@ const fileErrorSchema = z.object({
   // restic 0.14 prints the fields of Go's error instead of its message.
   error: z.object({ message: z.string().optional(), Err: z.unknown().optional() }),
 });
+const nodeSchema = z.object({ type: z.string(), path: z.string(), size: z.number().optional(), mtime: z.string() });
 const exitErrorSchema = z.object({ message_type: z.literal("exit_error"), message: z.string() });
 const lockSchema = z.object({ time: timeSchema, hostname: z.string() });
 
@@ -56,6 +57,19 @@ export const parseSkippedFiles = (stderr: string): readonly SkippedFile[] =>
     reason: error.message?.split(": ").at(-1) ?? "read error",
     hasVanished: error.Err === ENOENT || error.message?.endsWith(": no such file or directory") === true,
   }));
+
+function parseNanoseconds(time: string): bigint {
+  const fraction = /\.(\d{1,9})/.exec(time)?.[1] ?? "";
+  return BigInt(Date.parse(time.replace(/\.\d+/, "")) || 0) * 1_000_000n + BigInt(fraction.padEnd(9, "0"));
+}
+
+/** Returns the files below `directory` from the output of `restic ls`. */
+export const parseListedFiles = (stdout: string, directory: string): readonly ListedFile[] =>
+  parseJsonLines(stdout, nodeSchema).flatMap(({ type, path, size = 0, mtime }) =>
+    type !== "dir" && path.startsWith(`${directory}/`)
+      ? { name: path.slice(directory.length + 1), sizeBytes: size, modifiedNs: parseNanoseconds(mtime) }
+      : [],
+  );
 
 export const parseIds = (stdout: string): readonly string[] => stdout.match(/^[0-9a-f]{64}$/gm) ?? [];
 

@@ -5,6 +5,8 @@ import type { KeyValueRepository } from "./meta.ts";
 
 /** Says that this machine's first boot restores another machine's volumes. A reset erases the record. */
 export interface VolumeRestoreRecord extends Partial<VolumeRestorePlan> {
+  /** Stays the same when the first boot is started again. Absent in the records of older releases. */
+  readonly id?: string;
   readonly scope: VolumeRestoreScope;
   readonly mode: VolumeDataMode;
   readonly prefer?: RestorePreferences | undefined;

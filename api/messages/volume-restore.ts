@@ -10,7 +10,7 @@ export type RestoreStage = "planned" | "done";
 
 /** Describes what will happen, or has happened, to one volume. */
 export function formatVolumeRestoreItem(
-  { name, action, snapshot, isExcluded }: VolumeRestoreItem,
+  { name, action, snapshot, isExcluded, comparison }: VolumeRestoreItem,
   stage: RestoreStage = "done",
 ): string {
   const future = stage === "planned" ? "will be " : "";
@@ -27,5 +27,16 @@ export function formatVolumeRestoreItem(
     empty: `${future}created WITHOUT DATA${isExcluded === true ? ", because it is excluded from backups" : ""}`,
     skip: `not restored, so ${effect}`,
   };
-  return `${name}: ${outcomes[action]}`;
+  const comparisons: Readonly<Record<NonNullable<typeof comparison>, string>> = {
+    continues: `kept as it is, because the data on the machine continues ${copy}`,
+    same: `kept as it is, because the data on the machine matches ${copy}`,
+    restored: `already restored from ${copy}`,
+    conflict: "UNDECIDED, because its sources disagree",
+    chosen: `kept as it is${snapshot === undefined ? "" : `, INSTEAD OF ${copy}`}`,
+    pending:
+      action === "restore"
+        ? `the node compares its disk, once that is mounted, with ${copy}; a disk without data gets that copy`
+        : `${outcomes[action]}, unless the node finds its data once the disk is mounted`,
+  };
+  return `${name}: ${comparison === undefined ? outcomes[action] : comparisons[comparison]}`;
 }

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { createFakeResticNode, FAKE_DESTINATION } from "../../test/support/fake-restic.ts";
+import { CLOCK_SUSPECT_PATH } from "../node/clock-problem.ts";
 import { readVolumeBackupRecord, updateVolumeBackupRecord } from "./records.ts";
 
 test("deletes no copy after a check has found damage", async () => {
@@ -9,6 +10,16 @@ test("deletes no copy after a check has found damage", async () => {
   updateVolumeBackupRecord(node.state, FAKE_DESTINATION, { damage: "a pack is missing" });
   expect(await node.backUp()).toMatchObject({ error: { code: "damaged" } });
   expect(node.listSnapshots()).toHaveLength(2);
+});
+
+test("deletes no copy while the clock has jumped", async () => {
+  const node = await createFakeResticNode();
+  node.host.put(CLOCK_SUSPECT_PATH, "ahead 1700000000");
+  for (const _ of [1, 2]) expect(await node.backUp()).toMatchObject({ ok: true });
+  expect(node.listSnapshots()).toHaveLength(2);
+  await node.host.files.remove(CLOCK_SUSPECT_PATH);
+  await node.backUp();
+  expect(node.listSnapshots()).toHaveLength(1);
 });
 
 test("numbers a run above those of all other machines", async () => {

@@ -1,5 +1,6 @@
 /** Backs up a node's volumes and named directories, records their copies, and deletes the expired ones. */
 import type { BackedUpVolume } from "../../api/volume-backup.ts";
+import { formatClaimName, parseVolumeDirectory } from "../../k0s/volumes/model.ts";
 import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import { type AppError, appError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
@@ -14,6 +15,7 @@ import { readFutureLimitMs } from "./future-limit.ts";
 import { runGuarded } from "./guard.ts";
 import {
   CHANGE_TAG,
+  excludedTag,
   type GoodCopy,
   type OrderedSnapshot,
   selectGoodCopies,
@@ -21,6 +23,7 @@ import {
   type VolumeTask,
 } from "./model.ts";
 import { buildOrderTags, orderSnapshots } from "./order.ts";
+import { type DataOrigin, writeDataOrigin } from "./origin.ts";
 import { type OwnRepository, prepareOwnRepository, removeStaleLocks } from "./own-repository.ts";
 import { readVolumeBackupRecord, updateVolumeBackupRecord } from "./records.ts";
 import { type CopyAttempt, describeAttempt } from "./report.ts";
@@ -39,6 +42,7 @@ interface Run {
   readonly tags: readonly string[];
   /** The good copies from before the run, newest first. */
   readonly earlier: readonly GoodCopy[];
+  readonly origin: DataOrigin;
 }
 
 const runTagOf = ({ id }: VolumeTask): string => `run=${id.slice(-12)}`;
@@ -108,7 +112,16 @@ async function startRun(task: VolumeTask, own: OwnRepository): Promise<Result<Ru
   const sequence = await takeRunNumber(own.destination, own.name, { clusterId, known });
   if (!sequence.ok) return sequence;
   const tags = [runTagOf(task), ...buildOrderTags(sequence.value, existing.value), ...(task.copy ? [CHANGE_TAG] : [])];
-  return ok({ tags: clusterId ? [...tags, `cluster=${clusterId}`] : tags, earlier: selectGoodCopies(existing.value) });
+  const earlier = selectGoodCopies(existing.value);
+  tags.push(...listExclusionTags(task, earlier));
+  const at = new Date(task.host.clock.nowMs()).toISOString();
+  const origin = { by: "backup", clusterId, repository: own.name, sequence: sequence.value, at } as const;
+  return ok({ tags: clusterId ? [...tags, `cluster=${clusterId}`] : tags, earlier, origin });
+}
+
+function listExclusionTags({ document }: VolumeTask, earlier: readonly GoodCopy[]): readonly string[] {
+  const claims = earlier.flatMap(({ source }) => parseVolumeDirectory(source.name) ?? []).map(formatClaimName);
+  return [...new Set(claims)].filter((name) => isExcluded(document, name)).map(excludedTag);
 }
 
 /** A warning's numbers change from run to run, so only a volume with more warnings than before causes events. */
@@ -141,6 +154,7 @@ async function copyAll(
     }
     if (!result.ok && (task.signal.aborted || hasErrorCode(result.error, "unreachable", "locked", "wrong-key")))
       return result;
+    if (result.ok && !result.value.isEmpty) await writeDataOrigin(host, source.path, run.origin);
     // A claim may be deleted while the run is in progress.
     const stat = await host.files.stat(source.path, { noFollow: true });
     const isDeleted = stat.ok && stat.value === null && source.source.kind === "volume";

@@ -135,6 +135,12 @@ export const EMPTY_TAG = "empty";
 /** This tag marks a snapshot that was made for the change of an application, and not by a backup of the whole node. */
 export const CHANGE_TAG = "change";
 
+/** These tags prove that a run has left out a claim on purpose, and did not fail before it. */
+const EXCLUDED_TAG_PREFIX = "excluded=";
+export const excludedTag = (name: string): string => `${EXCLUDED_TAG_PREFIX}${name}`;
+export const listExcludedClaims = ({ tags }: ResticSnapshot): readonly string[] =>
+  tags.flatMap((tag) => (tag.startsWith(EXCLUDED_TAG_PREFIX) ? tag.slice(EXCLUDED_TAG_PREFIX.length) : []));
+
 function parseCopy(snapshot: OrderedSnapshot): readonly GoodCopy[] {
   const [source, clusterId] = [parseSource(snapshot), findTagValue(snapshot, "cluster")];
   if (source === undefined) return [];

@@ -12,6 +12,7 @@ import {
   fromStagePath,
   type GoodCopy,
   isOfCluster,
+  listExcludedClaims,
   type OrderedSnapshot,
   type RepositoryDependencies,
   selectEmptyCopies,
@@ -147,6 +148,7 @@ function toSnapshot(
   const name = source.kind === "directory" ? source.name : volume && formatClaimName(volume);
   if (name === undefined) return undefined;
   const original = fromStagePath(path);
+  const excluded = listExcludedClaims(copy);
   const origin = { node: stored.node.toLowerCase(), repository: stored.name, ...(clusterId && { clusterId }) };
   return {
     id,
@@ -160,6 +162,7 @@ function toSnapshot(
     ...(usedBytes !== undefined && { usedBytes }),
     ...(isSparse && { isSparse }),
     ...(sequence && { sequence }),
+    ...(excluded.length > 0 && { excluded }),
     ...(isFromFuture && { isFromFuture }),
     ...(!isOfCluster(copy, ownCluster) && { isOfOtherCluster: true }),
     ...(copy.tags.includes(EMPTY_TAG) && { isEmpty: true }),

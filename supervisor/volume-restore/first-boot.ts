@@ -14,12 +14,14 @@ import type { StepExecutor } from "../../lib/core/step.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import type { RestoreVolumesStep } from "../../provision/first-boot/restore-plan.ts";
 import type { NodeStateStore } from "../../state/open.ts";
+import { readRehearsalRecord } from "../../state/restored.ts";
 import {
   type VolumeRestoreRecord,
   readVolumeRestoreRecord,
   writeVolumeRestoreRecord,
 } from "../../state/volume-restore.ts";
 import type { RepositoryDependencies } from "../volume-backup/model.ts";
+import type { RestoreIdentity } from "./compare.ts";
 import { executeMachineRestore, planMachineRestore } from "./whole-machine.ts";
 
 export interface FirstBootVolumeDependencies extends RepositoryDependencies {
@@ -52,9 +54,15 @@ export function prepareVolumeRestore(
   record: Pick<VolumeRestoreRecord, "scope" | "mode" | "prefer" | "backup">,
   passwords: RepositoryPasswords,
 ): Promise<Result<void, AppError>> {
-  writeVolumeRestoreRecord(ports.state.meta, record);
+  const id = readVolumeRestoreRecord(ports.state.meta)?.id ?? ports.host.random.uuid();
+  writeVolumeRestoreRecord(ports.state.meta, { ...record, id });
   return writeKeys(ports, { mode: record.mode, passwords });
 }
+
+export const readRestoreIdentity = ({ meta }: Pick<NodeStateStore, "meta">): RestoreIdentity => ({
+  id: readVolumeRestoreRecord(meta)?.id,
+  isRehearsal: readRehearsalRecord(meta) !== undefined,
+});
 
 /** Refuses a first boot that would erase the disk that it is to restore from. */
 export function checkCopiesSurviveFirstBoot(
@@ -94,7 +102,10 @@ export function createVolumeRestoreExecutor(
       const addEvent = (severity: "info" | "warning", message: string): void =>
         void state.events.add({ atMs: host.clock.nowMs(), kind: "volume-restore", severity, message });
       for (const item of items)
-        addEvent(["restore", "keep"].includes(item.action) ? "info" : "warning", formatVolumeRestoreItem(item));
+        addEvent(
+          ["restore", "overwrite", "keep"].includes(item.action) ? "info" : "warning",
+          formatVolumeRestoreItem(item),
+        );
       for (const warning of warnings) addEvent("warning", warning);
       const nodes = [...new Set([...record.scope.nodes, ...items.flatMap(({ snapshot }) => snapshot?.node ?? [])])];
       const scope = { ...record.scope, nodes };
@@ -120,7 +131,8 @@ async function unlockAndRestore(
     const keys = await readKeys(ports);
     const { mode = record.mode, passwords = {} } = keys ?? {};
     const prefer = { ...record.prefer, ...keys?.prefer };
-    const request = { document, scope: record.scope, mode, prefer, passwords, stage: "first-boot" } as const;
+    const identity = readRestoreIdentity(ports.state);
+    const request = { document, scope: record.scope, mode, prefer, identity, passwords, stage: "first-boot" } as const;
     report("looking for the copies of the volumes");
     const plan = await pollUntil(
       ports.host.clock,

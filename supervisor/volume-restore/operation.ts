@@ -20,10 +20,11 @@ import {
 } from "../../state/runner.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import type { RepositoryDependencies } from "../volume-backup/model.ts";
+import { forgetDataOrigin } from "../volume-backup/origin.ts";
 import { restoreError } from "./catalog.ts";
-import { createDownload } from "./download.ts";
 import { listOwnTargets } from "./one-volume.ts";
-import { cleanUpStaging, createEmptyVolume, putInPlace } from "./put-in-place.ts";
+import { cleanUpStaging, createEmptyVolume } from "./put-in-place.ts";
+import { restoreCopy } from "./restore-copy.ts";
 import { recordRollback } from "./rollbacks.ts";
 
 export const VOLUME_RESTORE_UNIT = "corium-volume-restore.service";
@@ -95,9 +96,12 @@ async function restoreItem(
   { item, passwords }: Job,
 ): Promise<Result<void, AppError>> {
   const { name, action, snapshot } = item;
-  if (snapshot === undefined) return createEmptyVolume(ports.host, document, item);
-  const download = createDownload(ports, { document, cluster: document.cluster.name, passwords }, snapshot);
-  const done = await putInPlace(ports.host, document, item, { download, mayOverwrite: action === "overwrite" });
+  if (snapshot === undefined) {
+    const forgotten = await forgetDataOrigin(ports.host, item.path);
+    return forgotten.ok ? createEmptyVolume(ports.host, document, item) : forgotten;
+  }
+  const access = { document, cluster: document.cluster.name, passwords };
+  const done = await restoreCopy(ports, access, item, snapshot, { mayOverwrite: action === "overwrite" });
   if (!done.ok) return err(restoreError(name, snapshot, done.error));
   const node = ports.state.baseline.get()?.hostname.toLowerCase() ?? "";
   const recorded = await recordRollback(ports, document, { ...item, node }, snapshot);

@@ -58,18 +58,21 @@ const isHalfSwapped = (names: readonly string[] = []): boolean => names.includes
 
 const isData = (name: string): boolean => name !== "lost+found" && name !== RESTORE_STAGING_NAME;
 
+/** An interrupted replacement may have moved the data aside. */
+export async function locateExistingData(host: Host, path: string): Promise<Result<string, AppError>> {
+  const beside = await listIfPresent(host, stagingBeside(path));
+  return beside.ok ? ok(isHalfSwapped(beside.value) ? `${stagingBeside(path)}/old` : path) : beside;
+}
+
 /** An empty volume counts as data, because only its application can have left it so. An empty directory does not. */
 export async function hasExistingData(host: Host, target: RestoreTarget): Promise<Result<boolean, AppError>> {
-  const beside = await listIfPresent(host, stagingBeside(target.path));
-  if (!beside.ok) return beside;
+  const directory = await locateExistingData(host, target.path);
+  if (!directory.ok) return directory;
   const isFilling = await isBeingFilled(host, target.path);
   if (!isFilling.ok) return isFilling;
   const inside = isFilling.value ? await listIfPresent(host, stagingInside(target.path)) : ok(undefined);
   if (!inside.ok || inside.value?.includes("new") === true) return inside.ok ? ok(false) : inside;
-  const names = await listIfPresent(
-    host,
-    isHalfSwapped(beside.value) ? `${stagingBeside(target.path)}/old` : target.path,
-  );
+  const names = await listIfPresent(host, directory.value);
   if (!names.ok) return names;
   const counts = (name: string): boolean => isData(name) || (name === RESTORE_STAGING_NAME && !isFilling.value);
   return ok(names.value !== undefined && (!isNamedDirectory(target) || names.value.some(counts)));

@@ -1,38 +1,31 @@
-/** Plans and restores all volumes and named directories that a machine lacks. Existing data is always kept. */
+/**
+ * Plans and restores all volumes and named directories of a machine. A new machine compares the data that it already has
+ * with the copies. A node in service keeps its data, and gets only what it lacks.
+ */
 import { requireChoices } from "../../api/messages/restore-conflict.ts";
-import { type RestoreConflict, resolveConflict } from "../../api/restore-conflict.ts";
-import type {
-  PrepareVolumeRestoreBody,
-  VolumeRestoreItem,
-  VolumeRestorePlan,
-  VolumeSnapshot,
-} from "../../api/volume-restore.ts";
+import type { VolumeRestoreItem, VolumeRestorePlan, VolumeSnapshot } from "../../api/volume-restore.ts";
 import type { Document } from "../../config/document.ts";
 import { type AppError, flattenError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { hasNetworkSettings } from "../../render/network.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { type RepositoryDependencies, isOfCluster } from "../volume-backup/model.ts";
+import { forgetDataOrigin, writeDataOrigin } from "../volume-backup/origin.ts";
 import { isExcluded } from "../volume-backup/settings.ts";
 import { recordTakeover } from "../volume-backup/takeovers.ts";
 import { type Catalog, EMPTY_CATALOG, readCatalog, restoreError, toSourceDocument } from "./catalog.ts";
 import { chooseCopy } from "./choose-copy.ts";
-import { createDownload } from "./download.ts";
-import { cleanUpStaging, createEmptyVolume, hasExistingData, putInPlace } from "./put-in-place.ts";
+import type { Decision } from "./compare.ts";
+import { readDiskState } from "./inspect-disk.ts";
 import {
-  isNamedDirectory,
-  isSnapshotOf,
-  listDoubtsAboutCopy,
-  listGenerations,
-  listRestoreTargets,
-  mayHoldNewerCopy,
-} from "./select.ts";
-
-export interface MachineRestoreRequest extends PrepareVolumeRestoreBody {
-  readonly document: Document;
-  /** `preview`: the first boot has yet to set up the disks and the network. */
-  readonly stage: "preview" | "first-boot" | "in-service";
-}
+  type MachineRestoreRequest,
+  compareWithDisk,
+  planWithoutComparing,
+  postponeDecision,
+} from "./inspect-directory.ts";
+import { cleanUpStaging, createEmptyVolume } from "./put-in-place.ts";
+import { restoreCopy, toRestoredOrigin } from "./restore-copy.ts";
+import { isSnapshotOf, listDoubtsAboutCopy, listGenerations, listRestoreTargets, mayHoldNewerCopy } from "./select.ts";
 
 export interface MachineRestorePlan extends VolumeRestorePlan {
   /** The copies that this machine may use, newest first. */
@@ -56,8 +49,9 @@ export async function planMachineRestore(
   const { document, scope, mode, passwords, stage } = request;
   const local = await planFromCatalog(ports, request, EMPTY_CATALOG);
   if (!local.ok || mode === "none") return local;
-  const areVolumesKnown = scope.volumes !== undefined || stage === "in-service";
-  if (areVolumesKnown && local.value.items.every(needsNoCopy)) return local;
+  const { items } = local.value;
+  if (stage === "in-service" ? items.every(needsNoCopy) : scope.volumes !== undefined && items.length === 0)
+    return local;
   const access = { document, cluster: scope.cluster, passwords };
   const catalog = await readCatalog(ports, access, scope.clusterId, (node) =>
     stage === "in-service" ? scope.nodes.includes(node) : !scope.otherNodes.includes(node),
@@ -65,17 +59,19 @@ export async function planMachineRestore(
   if (catalog.ok) return planFromCatalog(ports, request, catalog.value);
   if (stage !== "preview" || !needsSetupToReachCopies(document)) return err({ ...catalog.error, hint: NONE_HINT });
   return ok({
-    ...local.value,
-    items: local.value.items.map((item) => (needsNoCopy(item) ? item : { ...item, action: "restore" })),
+    locked: [],
+    snapshots: [],
+    items: items.map((item) => postponeDecision(item, request)),
     warnings: [`the copies are looked up once the disks and the network are set up (${summarize(catalog.error)})`],
   });
 }
 
 async function planFromCatalog(
-  { host }: RepositoryDependencies,
-  { document, scope, mode, prefer, stage }: MachineRestoreRequest,
+  ports: RepositoryDependencies,
+  request: MachineRestoreRequest,
   catalog: Catalog,
 ): Promise<Result<MachineRestorePlan, AppError>> {
+  const { document, scope, mode, prefer, stage } = request;
   const { locked, unreadable } = catalog;
   if (locked.length > 0) return ok({ locked, items: [], warnings: [], snapshots: [] });
   const ofCluster = catalog.snapshots.filter((each) => isOfCluster(each, scope.clusterId));
@@ -85,26 +81,26 @@ async function planFromCatalog(
   const mayHaveHadData = (empty: VolumeSnapshot): boolean =>
     unreadable.length > 0 || own.some((each) => each.isEmpty !== true && isSnapshotOf(empty, each));
   const snapshots = own.filter((each) => each.isEmpty !== true || !mayHaveHadData(each));
-  const items: VolumeRestoreItem[] = [];
-  const found: RestoreConflict[] = [];
+  const planTarget = stage === "in-service" || mode === "none" ? planWithoutComparing : compareWithDisk;
+  const decisions: Decision[] = [];
   const [passedOver, notes] = [new Set<VolumeSnapshot>(), [] as string[]];
   for (const target of listRestoreTargets(document, scope, snapshots)) {
-    // In service, nothing keeps a pod off a named directory.
-    const hasData = stage === "in-service" && isNamedDirectory(target) ? ok(true) : await hasExistingData(host, target);
-    if (!hasData.ok) return hasData;
-    const { snapshot, ...choice } = chooseCopy(target, snapshots, catalog, { prefer });
-    if (hasData.value) items.push({ ...target, action: "keep" });
-    else if (isExcluded(document, target.name)) items.push({ ...target, action: "empty", isExcluded: true });
-    else if (snapshot !== undefined) items.push({ ...target, action: "restore", snapshot });
-    else items.push({ ...target, action: mode === "none" ? "skip" : "no-copy" });
+    const choice = chooseCopy(target, snapshots, catalog, { prefer });
+    const decision = await planTarget(ports, request, target, choice, snapshots);
+    if (!decision.ok) return decision;
+    decisions.push(decision.value);
     for (const copy of choice.passedOver) passedOver.add(copy);
-    if (items.at(-1)?.action !== "restore") continue;
-    if (choice.conflict !== undefined) found.push(choice.conflict);
-    notes.push(...choice.warnings);
+    const { item, warning } = decision.value;
+    notes.push(...(item.snapshot === undefined ? [] : choice.warnings), ...(warning === undefined ? [] : [warning]));
   }
+  const items = decisions.map(({ item }) => item);
   // Without a list of the volumes, a repository that cannot be read may hold one that no other has.
   const chosen = [
-    ...items.flatMap(({ action, snapshot }) => (action === "restore" || action === "no-copy" ? [snapshot] : [])),
+    ...items.flatMap((item) => {
+      if (stage === "in-service" && needsNoCopy(item)) return [];
+      // An excluded claim need not have a copy, so for it the machine's last run counts.
+      return [isExcluded(document, item.name) ? snapshots[0] : item.snapshot];
+    }),
     ...(scope.volumes === undefined ? [undefined] : []),
   ];
   const needed = unreadable.find(
@@ -117,7 +113,7 @@ async function planFromCatalog(
   warnings.push(...notes, ...items.flatMap((item) => listDoubtsAboutCopy(item, good.filter(isInLine))));
   if (unused.size > 0)
     warnings.push(`not restored, because the cluster or the document does not have them: ${[...unused].join(", ")}`);
-  const conflicts = found.map((conflict) => resolveConflict(conflict, prefer));
+  const conflicts = decisions.flatMap(({ conflict }) => conflict ?? []);
   return ok({
     locked,
     items,
@@ -127,27 +123,47 @@ async function planFromCatalog(
   });
 }
 
-/** Executes a plan, and returns what was done. Each directory is complete or absent, so a new plan continues the work. */
+/** Updates the origin of a directory that gets no copy, or has yet to get it. The reset of a rehearsal relies on it. */
+async function recordOrigin(
+  { host }: RepositoryDependencies,
+  { identity }: MachineRestoreRequest,
+  { path, action, comparison, snapshot }: VolumeRestoreItem,
+): Promise<Result<void, AppError>> {
+  if (comparison === "chosen") return forgetDataOrigin(host, path);
+  const isRehearsal = identity?.isRehearsal === true;
+  if (comparison === "same" && snapshot !== undefined && !isRehearsal)
+    return ok(await writeDataOrigin(host, path, toRestoredOrigin(snapshot)));
+  if (action === "keep" || action === "overwrite") return ok(undefined);
+  return isRehearsal ? ok(await writeDataOrigin(host, path, { by: "rehearsal" })) : forgetDataOrigin(host, path);
+}
+
+/** Executes a plan, and returns what was done. Each directory is old or complete, so a new plan continues the work. */
 export async function executeMachineRestore(
   ports: RepositoryDependencies & { readonly state: Pick<NodeStateStore, "meta"> },
-  { document, scope, mode, passwords }: MachineRestoreRequest,
+  request: MachineRestoreRequest,
   plan: MachineRestorePlan,
   report: (message: string) => void,
 ): Promise<Result<VolumeRestorePlan, AppError>> {
+  const { document, scope, mode, passwords, identity = {} } = request;
   const { conflicts } = plan;
   const chosen = requireChoices(conflicts ?? []);
   if (!chosen.ok) return chosen;
   const warnings = [...plan.warnings];
-  const restore = async ({ name, path }: VolumeRestoreItem): Promise<Result<VolumeRestoreItem, AppError>> => {
+  const restore = async ({ name, path, action }: VolumeRestoreItem): Promise<Result<VolumeRestoreItem, AppError>> => {
     const target = { name, path };
-    for (const snapshot of plan.snapshots.filter((each) => isSnapshotOf(target, each))) {
+    const disk = await readDiskState(ports.host, document, target);
+    if (!disk.ok) return disk;
+    const options = { mayOverwrite: action === "overwrite" || disk.value.state === "empty", identity };
+    const copies = plan.snapshots.filter((each) => isSnapshotOf(target, each));
+    for (const snapshot of copies) {
       report(`restoring ${name} from the copy of ${snapshot.at}`);
-      const download = createDownload(ports, { document, cluster: scope.cluster, passwords }, snapshot);
-      const done = await putInPlace(ports.host, document, target, { download, mayOverwrite: false });
-      if (done.ok) return ok({ ...target, action: "restore", snapshot });
+      const done = await restoreCopy(ports, { document, cluster: scope.cluster, passwords }, target, snapshot, options);
+      if (done.ok) return ok({ ...target, action, snapshot });
       const error = restoreError(name, snapshot, done.error);
       if (done.error.code !== "damaged") return err({ ...error, hint: NONE_HINT });
       if (mode === "all") return err({ ...error, hint: READABLE_HINT });
+      if (action === "overwrite" && snapshot === copies.at(-1))
+        return err({ ...error, hint: `no copy is readable; to keep the data on the disk, pass --prefer ${name}=disk` });
       warnings.push(summarize(error));
     }
     return ok({ ...target, action: "no-copy" });
@@ -155,11 +171,13 @@ export async function executeMachineRestore(
   const items: VolumeRestoreItem[] = [];
   for (const item of plan.items) {
     const cleaned = await cleanUpStaging(ports.host, item.path);
-    const ready = cleaned.ok && item.action === "empty" ? await createEmptyVolume(ports.host, document, item) : cleaned;
+    const marked = cleaned.ok ? await recordOrigin(ports, request, item) : cleaned;
+    const ready = marked.ok && item.action === "empty" ? await createEmptyVolume(ports.host, document, item) : marked;
     if (!ready.ok) return ready;
-    const done = item.action === "restore" ? await restore(item) : ok(item);
+    const done = item.action === "restore" || item.action === "overwrite" ? await restore(item) : ok(item);
     if (!done.ok) return done;
-    items.push(done.value);
+    const { comparison, ...rest } = done.value;
+    items.push(comparison === "restored" ? { ...rest, action: "restore" } : done.value);
   }
   const source = mode === "none" ? undefined : toSourceDocument({ document, cluster: scope.cluster });
   await recordTakeover(ports, source, scope, plan.snapshots);

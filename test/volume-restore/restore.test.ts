@@ -44,11 +44,12 @@ async function expectAllRestored({ seen }: TestMachine, database = TREES.databas
   expect(await Promise.all([DATABASE, PHOTOS, NAMED].map(describeTree))).toEqual([database, TREES.photos, TREES.named]);
   expect(seen.volumesAtK0sInstall).toEqual([true, true, true]);
   expect(readdirSync(`${DISK}/volumes`).toSorted()).toEqual([
+    ".corium-origin",
     "pvc-1_shop_db",
     "pvc-2_shop_photos",
     "pvc-5_shop_uploads",
   ]);
-  expect(readdirSync(DISK).toSorted()).toEqual(["named", "volumes"]);
+  expect(readdirSync(DISK).toSorted()).toEqual([".corium-origin", "named", "volumes"]);
 }
 
 /** Kills the node's process before the nth of its matching calls. Returns a function that counts those calls. */
@@ -105,12 +106,40 @@ describe("a blank machine", () => {
     expect(readdirSync(NEVER_COPIED)).toEqual([]);
   });
 
-  test("keeps data that is already on its disk", async () => {
+  test("needs a choice for data of unknown origin, and none for an empty directory", async () => {
     const machine = await createBlankMachine();
-    await shell(`mkdir -p ${DATABASE} ${NAMED}; echo newer | tee ${DATABASE}/rows ${NAMED}/rows`);
-    expect(await expectCctl(machine, RESTORE)).toContain("shop/db: kept as it is");
-    expect(await shell(`cat ${DATABASE}/rows ${NAMED}/rows`)).toBe("newer\nnewer\n");
-    expect(await describeTree(PHOTOS)).toBe(TREES.photos);
+    await shell(`mkdir -p ${DATABASE} ${NAMED} ${PHOTOS}/sub; echo other | tee ${DATABASE}/rows ${NAMED}/rows`);
+    expect(await expectCctl(machine, RESTORE, 1)).toMatch(
+      /shop\/db:\n +disk: .*unknown origin, 6 B, last changed 20.*\n +backup: the copy of 2026-01-02.*1.*MiB/,
+    );
+    expect(machine.state.operations.list()).toEqual([]);
+    await expectCctl(machine, `${RESTORE} --prefer backup --prefer ${NAMED}=disk`);
+    expect(await Promise.all([DATABASE, PHOTOS].map(describeTree))).toEqual([TREES.database, TREES.photos]);
+    expect(await shell(`cat ${NAMED}/rows`)).toBe("other\n");
+  });
+
+  test("keeps data without a record of its origin if its files match the copy", async () => {
+    await expectCctl(await createBlankMachine(), RESTORE);
+    await shell(`mv ${DATABASE} ${ROOT}/left`);
+    const machine = await createBlankMachine();
+    await shell(`mkdir ${DISK}/volumes; mv ${ROOT}/left ${DATABASE}`);
+    expect(await expectCctl(machine, `${RESTORE} --dry-run`)).toMatch(/shop\/db: kept as it is, .* matches the copy/);
+    await shell(`touch ${DATABASE}/rows`);
+    expect(await expectCctl(machine, `${RESTORE} --dry-run`, 1)).toContain("shop/db: UNDECIDED");
+  });
+
+  test("has all of the old data or all of the chosen copy after a power loss, and then finishes", async () => {
+    for (const pattern of [/^rename .*db$/, /^rename .*db\/new$/, /^write .*origin\/.*db$/]) {
+      const machine = await createBlankMachine();
+      await shell(`mkdir -p ${DATABASE}; echo corrupt >${DATABASE}/rows`);
+      killAtCall(machine, 1, pattern);
+      await expectCctl(machine, `${RESTORE} --prefer shop/db=backup`, 137);
+      await machine.losePower();
+      expect(await shell(`find ${DISK} -name rows -exec cat {} +`)).toMatch(/corrupt|db of day 2/);
+      machine.startFirstBoot();
+      await expectCctl(machine, `${RESTORE} --prefer shop/db=backup`);
+      await expectAllRestored(machine);
+    }
   });
 
   test("finishes after its first boot is killed or loses power", async () => {

@@ -269,7 +269,7 @@ function joinNewMachines({ machines, founder, restore, expectedCluster }: Cluste
   const joining = nodes.filter(({ machine }) => machine.name !== founder);
   const [controllers, workers] = [joining.filter(isController), joining.filter((one) => !isController(one))];
   const restoring = nodes.filter(({ volumeRestore }) =>
-    volumeRestore?.plan.items.some(({ action }) => action === "restore"),
+    volumeRestore?.plan.items.some(({ action }) => action === "restore" || action === "overwrite"),
   );
   const founding = expectedCluster
     ? `start the cluster whose datastore is on the reused disk of ${founder}${expectedCluster.hasWorkers ? "" : ", or create one if there is none"}`

@@ -69,7 +69,9 @@ export async function concludeRehearsal(
   const { items, warnings } = volumes.value.json;
   const ageOf = (at: string): string => formatAge(context.clock.nowMs() - Date.parse(at));
   const missing = [
-    ...items.flatMap((item) => (["restore", "empty"].includes(item.action) ? [] : formatVolumeRestoreItem(item))),
+    ...items.flatMap((item) =>
+      ["restore", "overwrite", "empty"].includes(item.action) ? [] : formatVolumeRestoreItem(item),
+    ),
     ...(running.ok ? [] : (running.error.details ?? [formatErrorOnOneLine(running.error)])),
   ];
   const isPassed = running.ok && missing.length === 0;

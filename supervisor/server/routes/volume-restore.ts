@@ -14,7 +14,7 @@ import { ok } from "../../../lib/core/result.ts";
 import { readVolumeRestoreRecord } from "../../../state/volume-restore.ts";
 import { openUploadedBackup } from "../../restore/inspect.ts";
 import { readIdentityStatus } from "../../status/identity.ts";
-import { addRepositoryPasswords, prepareVolumeRestore } from "../../volume-restore/first-boot.ts";
+import { addRepositoryPasswords, prepareVolumeRestore, readRestoreIdentity } from "../../volume-restore/first-boot.ts";
 import { planOneVolume, readOwnCatalog } from "../../volume-restore/one-volume.ts";
 import { startVolumeRestore } from "../../volume-restore/operation.ts";
 import { existingDataFailure } from "../../volume-restore/put-in-place.ts";
@@ -210,7 +210,8 @@ async function handlePlan({
   if (!node.ok) return refuse(node.error);
   const host = withPlannedFiles(services.host, body.secrets, backup?.files);
   const stage = running === undefined ? "preview" : "in-service";
-  const plan = await planMachineRestore({ ...node.value.ports, host }, { ...body, document, stage });
+  const identity = readRestoreIdentity(services.state);
+  const plan = await planMachineRestore({ ...node.value.ports, host }, { ...body, document, stage, identity });
   if (!plan.ok) return refuse(plan.error);
   const { locked, items, warnings, conflicts } = plan.value;
   return jsonResponse(200, { locked, items, warnings, ...(conflicts && { conflicts }) });
