@@ -2,6 +2,9 @@
 import type { BackupManifest } from "../lib/archive/model.ts";
 import type { VolumeRestoreScope } from "./volume-restore.ts";
 
+/** The original's name must not be used, because a DHCP server may publish it in DNS. */
+export const REHEARSAL_HOSTNAME = "rehearsal";
+
 /**
  * Decides whose data a restore of the cluster brings to this machine. A Node of the backup gets its own. Any other new
  * machine succeeds the one that made the backup. `predecessors` is undefined before the first boot.
@@ -28,5 +31,16 @@ export function selectRestoreScope(
     otherNodes,
     isSingle: manifest.role === "single",
     ...(volumes && { volumes }),
+  };
+}
+
+/** A rehearsal takes the place of every Node, and gets all their volumes. */
+export function selectRehearsalScope(manifest: BackupManifest): VolumeRestoreScope {
+  const [scope, { volumes }] = [selectRestoreScope(manifest, REHEARSAL_HOSTNAME, undefined), manifest];
+  return {
+    ...scope,
+    nodes: [...new Set([...scope.nodes, ...scope.otherNodes, ...(volumes ?? []).map(({ node }) => node)])],
+    otherNodes: [],
+    ...(volumes && { volumes: volumes.map(({ path }) => path) }),
   };
 }

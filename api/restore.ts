@@ -136,6 +136,19 @@ export type PrepareRestoreAnswer = Pick<
 > &
   Partial<Pick<RestoreAnswer, "kept">>;
 
+/** The request body of `POST /v1/restore/rehearsal-plan`. */
+export interface RehearsalPlanBody {
+  /** The document that the real restore would use. */
+  readonly document: string;
+  readonly backup: Omit<PrepareRestoreBody["backup"], "manifest"> & {
+    readonly manifest: BackupSummary & { readonly nodeAddresses?: readonly string[] | undefined };
+  };
+}
+
+export type RehearsalPlanAnswer = Pick<RestoreAnswer, "k0s" | "lost" | "conflicts" | "warnings"> & {
+  readonly rehearsal: RehearsalPlan;
+};
+
 /** The backup that a first boot waits for, or has restored. */
 export interface AwaitedRestore {
   readonly backup: string;

@@ -25,6 +25,8 @@ import type {
   GreetingBody,
   OverruleAnswer,
   QuorumAnswer,
+  RehearsalPlanAnswer,
+  RehearsalPlanBody,
   RestoreAnswer,
   RestoreBody,
   RestoreProgress,
@@ -222,6 +224,7 @@ export interface ApiRoutes {
   listStoredBackups: { route: "POST /v1/restore/stored"; body: StoredBackupsBody; 200: BackupsAnswer };
   getStoredBackup: { route: "POST /v1/restore/stored/:name"; body: StoredBackupsBody; bytes: string };
   prepareRestore: { route: "POST /v1/restore/prepare"; body: PrepareRestoreBody; 200: PrepareRestoreAnswer };
+  planRehearsal: { route: "POST /v1/restore/rehearsal-plan"; body: RehearsalPlanBody; 200: RehearsalPlanAnswer };
   getRestore: { route: "GET /v1/restore"; 200: RestoreProgress };
   getVolumeRestore: { route: "GET /v1/volume-restore"; 200: VolumeRestoreStatus };
   listClusterVolumes: { route: "GET /v1/volume-restore/claims"; 200: ClusterVolumesAnswer };

@@ -27,6 +27,8 @@ import { type ApplyOptions, applyClusterFile } from "./apply-file.ts";
 import { REQUEST_FLAGS, readApplyRequest } from "./flags.ts";
 import { isNamedIn } from "./model.ts";
 import { reportDeferredErrors } from "./plan/deferred-errors.ts";
+import { rehearseOnSpare } from "./rehearse/rehearse.ts";
+import { REHEARSE_FLAG, checkRehearsalFlags, resolveSpare } from "./rehearse/spare.ts";
 import { reportRun } from "./report.ts";
 
 export const clusterApplyCommand: CctlCommand = {
@@ -49,6 +51,7 @@ export const clusterApplyCommand: CctlCommand = {
     { name: "timeout", value: "DURATION", help: "Wait this long for machines (default 1m; 30m with --netboot)" },
     { ...secretFlagSpec, help: "Send FILE to the machines that need the secret NAME (repeatable)" },
     ...REQUEST_FLAGS,
+    REHEARSE_FLAG,
     { ...VOLUME_DATA_FLAG, help: "Restore a new machine's volumes: all (default), readable or none" },
     { ...BACKUP_KEY_FLAG, help: "Decrypt backups with this age key file (default: your backup key)" },
   ],
@@ -59,6 +62,8 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   const { flags } = args;
   const file = requireClusterFilePath(clusterApplyCommand, flags);
   if (!file.ok) return file;
+  const combinable = checkRehearsalFlags(flags, clusterApplyCommand.flags);
+  if (!combinable.ok) return combinable;
   if (flags.has("netboot") !== flags.has("interface"))
     return fail("usage", "--netboot and --interface must be used together", {
       hint: "--netboot pxe-amd64 --interface eth0",
@@ -88,12 +93,15 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (!found.ok) return found;
   const claims = await readClaims(context.store);
   if (!claims.ok) return claims;
+  const spare = await resolveSpare(context, flags, cluster.value, found.value);
+  if (!spare.ok) return spare;
 
   const { record, machines } = found.value;
   // A machine that a dry run has only claimed is still new.
   const isKnown = (pin: PinnedNode | undefined): boolean =>
     pin !== undefined && claims.value.every(({ fingerprint }) => fingerprint !== pin.fingerprint);
-  const isAnyMachineKnown = machines.some(({ pin }) => isKnown(pin));
+  // A rehearsal checks the file as a restore onto blank machines does.
+  const isAnyMachineKnown = spare.value === undefined && machines.some(({ pin }) => isKnown(pin));
   const reported = reportDeferredErrors(context, cluster.value, isAnyMachineKnown);
   if (!reported.ok) return reported;
   const installedMacs = new Set(
@@ -104,7 +112,9 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
       return (record.get().machines[machine.name]?.isDocumentSent ?? isKnown(pin)) ? (machine.mac ?? []) : [];
     }),
   );
-  const wanted = cluster.value.machines.filter((machine) => !isNamedIn(request.value.skip, machine));
+  const wanted = spare.value
+    ? [spare.value]
+    : cluster.value.machines.filter((machine) => !isNamedIn(request.value.skip, machine));
   const netboot = await startNetbootIfAsked(context, args, { machines: wanted }, installedMacs);
   if (!netboot.ok) return netboot;
   const report = createProgressReporter(context, [...wanted.map(({ name }) => name), ...request.value.remove]);
@@ -129,6 +139,7 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
     report,
   };
   try {
+    if (spare.value) return await rehearseOnSpare(session, spare.value, flags.has("timeout") ? waitMs : undefined);
     return await reportRun(session, await applyClusterFile(session, options.value));
   } finally {
     await netboot.value?.close();

@@ -42,6 +42,8 @@ export interface FirstBootWatch {
   readonly onJoined?: () => void;
   /** Called with each status of the installed node, to upload what its first boot may wait for. Returns true if it did. */
   readonly upload?: (client: NodeClient, status: NodeAnswer) => Promise<Result<boolean, AppError>>;
+  /** Ends the watch before the node is in service. */
+  readonly isFarEnough?: (status: NodeAnswer) => boolean;
   /** Returns a client for the node's new address, if the node has moved. */
   readonly relocate?: () => Promise<NodeClient | undefined>;
 }
@@ -57,6 +59,7 @@ export async function followFirstBoot(
     onJoined,
     upload,
     relocate,
+    isFarEnough,
     intervalMs = POLL_INTERVAL_MS,
     signal = context.io.signal,
   }: FirstBootWatch,
@@ -99,7 +102,7 @@ export async function followFirstBoot(
       return note(response.error.code === "unreachable" ? NOT_RESPONDING : response.error.message);
     }
     const status = response.value.json;
-    if (status.bootstrapped) return ok(client);
+    if (status.bootstrapped || isFarEnough?.(status) === true) return ok(client);
     const [isInstalled, hasFailed] = [status.setup?.isLive === false, status.setup?.state === "failed"];
     const uploaded = isInstalled ? await upload?.(client, status) : undefined;
     if (uploaded?.ok === false) return uploaded.error.code === "unreachable" ? note(NOT_RESPONDING) : uploaded;

@@ -44,7 +44,7 @@ import {
 import type { PlannedRestore, RestoreDependencies } from "./model.ts";
 import { readBackedUpRevocations } from "./revocations.ts";
 import type { UploadedBackup } from "./upload.ts";
-import { inspectRehearsal, isSpareMachine } from "./rehearsal-inspect.ts";
+import { inspectRehearsal, requireSpareMachine } from "./rehearsal-inspect.ts";
 import { toRehearsal } from "./rehearsal-plan.ts";
 import { readPredecessorNames } from "../../state/volume-restore.ts";
 import { selectRestoreScope } from "../../api/restore-scope.ts";
@@ -77,11 +77,8 @@ export async function inspectAndPlanRestore(
   { isRehearsal = false, consent, prefer }: RestoreOptions,
 ): Promise<Result<PlannedRestore, AppError>> {
   const { host, state } = ports;
-  if (isRehearsal && !isSpareMachine(state)) {
-    return fail("rehearsal", "a rehearsal needs a spare machine, and this one is or is becoming part of a cluster", {
-      hint: "use a machine that is installed and claimed, and has no document",
-    });
-  }
+  const spare = isRehearsal ? requireSpareMachine(state) : undefined;
+  if (spare?.ok === false) return spare;
   const opened = await openUploadedBackup(ports, uploaded);
   if (!opened.ok) return opened;
   const { backup, release } = opened.value;
@@ -120,7 +117,7 @@ export async function inspectAndPlanRestore(
     revoked: revoked.value,
     versions: versions.value,
   };
-  if (rehearsal !== undefined) return ok(toRehearsal(planned, rehearsal.value.record, scope));
+  if (rehearsal !== undefined) return ok(toRehearsal(planned, rehearsal.value.record));
   return ok({
     ...planned,
     ...(document.backup?.volumes && { volumeScope: scope }),

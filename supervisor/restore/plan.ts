@@ -6,6 +6,7 @@ import { formatFinding } from "../../lib/core/finding.ts";
 import { isK0sDataOnDataDisk } from "../../provision/first-boot/restore-plan.ts";
 import { compareRestore } from "./comparison.ts";
 import type { PlannedRestore } from "./model.ts";
+import { NOT_REHEARSED, REHEARSAL_WARNINGS } from "./rehearsal-plan.ts";
 import { RESTORE_WORKLOAD_TIMEOUT_MS } from "./progress.ts";
 
 export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, "status" | "operation"> {
@@ -89,16 +90,11 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
   if (restored.rehearsal === undefined) return answer;
   return {
     ...answer,
-    lost: [
-      "the original's Nodes, addresses, tunnels, data disks, backup schedule, log upload, UPS and automatic upgrades",
-      ...removals.lost,
-    ],
+    lost: [NOT_REHEARSED, ...removals.lost],
     warnings: [
       ...versions.warnings,
       ...warnOfNotRunning(notRunning),
-      "a privileged pod, or one with the NET_ADMIN or NET_RAW capability, could lift or evade the block on purpose",
-      "the machine gets the cluster's keys and data, on its system disk",
-      "pods that are tied to a Node's name, or need anything outside the cluster, will not become ready",
+      ...REHEARSAL_WARNINGS,
       ...removals.warnings,
       ...findings.map(formatFinding),
     ],

@@ -1,10 +1,9 @@
 /** Derives the document of a rehearsal from that of the original. This file is pure. */
 import { Document as YamlDocument, isMap, visit } from "yaml";
+import { REHEARSAL_HOSTNAME } from "../../api/restore-scope.ts";
 import type { Document } from "../../config/document.ts";
 import { parseEditableYaml } from "../../config/editable-yaml.ts";
 
-/** The original's name must not be used, because a DHCP server may publish it in DNS. */
-const HOSTNAME = "rehearsal";
 const CLUSTER_SUFFIX = "-rehearsal";
 
 /** A field that is added to the document later stays out of a rehearsal until it is listed here. */
@@ -52,7 +51,7 @@ export function deriveRehearsalDocument(text: string, original: Document): strin
     {
       role: original.role === "controller" ? "controller+worker" : original.role,
       cluster: { name: original.cluster.name.slice(0, 63 - CLUSTER_SUFFIX.length) + CLUSTER_SUFFIX },
-      node: { name: HOSTNAME },
+      node: { name: REHEARSAL_HOSTNAME },
     },
     { schema: "failsafe" },
   );

@@ -1,10 +1,9 @@
 /** Decides what a rehearsal may reach and whose volumes it gets, and describes that for the operator. This file is pure. */
-import type { RehearsalPlan } from "../../api/restore.ts";
-import type { VolumeRestoreScope } from "../../api/volume-restore.ts";
+import { selectRehearsalScope } from "../../api/restore-scope.ts";
+import type { RehearsalPlan, RehearsalPlanBody } from "../../api/restore.ts";
 import type { Document } from "../../config/document.ts";
 import { isSameIpAddress, parseIp } from "../../config/ip.ts";
 import { getVirtualIp } from "../../k0s/addresses.ts";
-import type { BackupManifest } from "../../lib/archive/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type NetworkState, isPhysicalNic, isVirtualUplink } from "../../provision/machine/facts.ts";
@@ -13,7 +12,7 @@ import type { RehearsalRecord } from "../../state/restored.ts";
 import type { PlannedRestore } from "./model.ts";
 
 interface IsolationInput {
-  readonly manifest: BackupManifest;
+  readonly manifest: RehearsalPlanBody["backup"]["manifest"];
   /** The document in the backup, and the one that replaces it. */
   readonly originals: readonly Document[];
   readonly document: Document;
@@ -78,23 +77,28 @@ export function describeRehearsalPlan({ originalAddresses, downloadPorts }: Rehe
   };
 }
 
-/** A rehearsal takes the place of every Node and gets all their volumes. It knows no controller to probe or to fence. */
-export function toRehearsal(
-  planned: Omit<PlannedRestore, "responding">,
-  rehearsal: RehearsalRecord,
-  scope: VolumeRestoreScope,
-): PlannedRestore {
-  const { nodes = [], volumes } = planned.backup.manifest;
-  const controllers = [...new Set([...planned.restored.controllers, ...nodes])];
-  const volumeScope = {
-    ...scope,
-    nodes: [...new Set([...scope.nodes, ...scope.otherNodes, ...(volumes ?? []).map(({ node }) => node)])],
-    otherNodes: [],
-    ...(volumes && { volumes: volumes.map(({ path }) => path) }),
-  };
+export const NOT_REHEARSED =
+  "the original's Nodes, addresses, tunnels, data disks, backup schedule, log upload, UPS and automatic upgrades";
+
+export const REHEARSAL_WARNINGS: readonly string[] = [
+  "a privileged pod, or one with the NET_ADMIN or NET_RAW capability, could lift or evade the block on purpose",
+  "the machine gets the cluster's keys and data, on its system disk",
+  "pods that are tied to a Node's name, or need anything outside the cluster, will not become ready",
+];
+
+/** A rehearsal takes the place of every Node. It knows no controller to probe or to fence. */
+export function toRehearsal(planned: Omit<PlannedRestore, "responding">, rehearsal: RehearsalRecord): PlannedRestore {
+  const { manifest } = planned.backup;
+  const controllers = [...new Set([...planned.restored.controllers, ...(manifest.nodes ?? [])])];
   const restored = { ...planned.restored, controllers, former: [], rehearsal };
   // The document of a rehearsal differs on purpose, and never has the backup's settings.
   const conflicts = planned.removals.conflicts.filter(({ subject }) => !subject.startsWith("backup."));
   const removals = { ...planned.removals, conflicts, documentChanges: [] };
-  return { ...planned, restored, removals, responding: [], ...(rehearsal.copies && { volumeScope }) };
+  return {
+    ...planned,
+    restored,
+    removals,
+    responding: [],
+    ...(rehearsal.copies && { volumeScope: selectRehearsalScope(manifest) }),
+  };
 }

@@ -6,10 +6,10 @@ import type { ApiServices } from "./services.ts";
 
 /**
  * Matches the changes that affect only this machine, and those that continue the rehearsal. Any other changing route is
- * refused, including new ones. `POST /v1/restore` makes its own check.
+ * refused, including new ones. The routes under `/v1/restore` make their own checks.
  */
 const LOCAL_CHANGES =
-  /^\/v1\/(lifecycle\/(moved|reset|reboot|shutdown|volumes\/release)$|time$|ca\/|encryption\/|firewall\/|images\/|kubeconfigs|operations\/|services\/|space\/|restore(\/backup)?$|volume-restore\/(plan|unlock)$)/;
+  /^\/v1\/(lifecycle\/(moved|reset|reboot|shutdown|volumes\/release)$|time$|ca\/|encryption\/|firewall\/|images\/|kubeconfigs|operations\/|services\/|space\/|restore(\/backup|\/rehearsal-plan|\/stored(\/:name)?)?$|volume-restore\/(plan|unlock)$)/;
 
 export function refuseIfRehearsal({ state }: Pick<ApiServices, "state">): ErrorResponse | undefined {
   const rehearsal = readRehearsalRecord(state.meta);

@@ -202,7 +202,9 @@ function buildParameters({ id, method, path, query = [], hasEtag }: DocumentedRo
     ...(hasEtag === true ? conditions : []).map((name) => ref("parameters", name)),
     ...(id === "enroll" ? [ref("parameters", "Corium-Time")] : []),
     ...(id === "applyConfig" ? [ref("parameters", "Corium-Interface"), ref("parameters", "Corium-Await")] : []),
-    ...(["applyConfig", "restore", "prepareRestore"].includes(id) ? [ref("parameters", "Corium-Kubernetes")] : []),
+    ...(["applyConfig", "restore", "prepareRestore", "planRehearsal"].includes(id)
+      ? [ref("parameters", "Corium-Kubernetes")]
+      : []),
   ];
 }
 

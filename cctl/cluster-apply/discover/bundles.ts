@@ -31,7 +31,8 @@ export async function findImageBundles(
     // A reset erases the machine's bundles.
     const kept = one.action === "replace" ? [] : bundles.filter(({ state }) => state !== "partial");
     const missing = wanted.filter((bundle) => !kept.some((each) => isSameImageBundle(each, bundle)));
-    const found = await Promise.all(missing.map((bundle) => findBundleFile(session, one, bundle, architecture)));
+    const pushTo = one.status.setup?.isLive === true ? undefined : one.client.name;
+    const found = await Promise.all(missing.map((bundle) => findBundleFile(session, bundle, architecture, pushTo)));
     const files = found.flatMap((file) => (file.ok ? file.value : []));
     return ok({
       ...withImageWarnings(one, [
@@ -86,12 +87,12 @@ function listNewBundles({ action, document, current }: PlannedMachine): readonly
   return wanted.filter((bundle) => !running.some((each) => isSameImageBundle(each, bundle)));
 }
 
-/** The hash identifies the file. Its name only decides which one is read first. */
-async function findBundleFile(
+/** The hash identifies the file. Its name only decides which one is read first. `pushTo` is a node to name in the hint. */
+export async function findBundleFile(
   { context, secretSources, checkedBundles }: ApplySession,
-  { client, status }: PlannedMachine,
   { name, sha256 }: ImageBundle,
   architecture: string | undefined,
+  pushTo?: string,
 ): Promise<Known<BundleFile>> {
   const directory = secretSources.directory && join(secretSources.directory, DIRECTORY_NAME);
   const listed = directory === undefined ? ok([]) : await context.files.list(directory);
@@ -113,7 +114,7 @@ async function findBundleFile(
     const defect = architecture === undefined ? undefined : report.value.defect;
     return defect === undefined ? ok({ ...report.value, name, path }) : err(unusableBundleError(path, defect));
   }
-  const push = status.setup?.isLive === true ? "" : `, or run \`cctl images push ${client.name} FILE --name ${name}\``;
+  const push = pushTo === undefined ? "" : `, or run \`cctl images push ${pushTo} FILE --name ${name}\``;
   return fail("not-pushed", `image bundle ${name} with sha256 ${sha256} was not found`, {
     details,
     hint: `put its file, or a link to it, in ${DIRECTORY_NAME}/ next to the cluster file${push}`,

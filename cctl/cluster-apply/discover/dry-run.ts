@@ -68,7 +68,7 @@ const isRequestFailure = (error: AppError): boolean =>
   hasErrorCode(error, "unreachable", "interrupted", "not-authorised");
 
 /** Only secrets that the document refers to are read, so a node cannot request any other file. */
-const listSecretFiles = ({ document }: RenderedMachine): readonly SecretFileRef[] =>
+export const listSecretFiles = ({ document }: Pick<RenderedMachine, "document">): readonly SecretFileRef[] =>
   [...listReferencedSecretFiles(document), ...listChartFiles(document)].filter(
     ({ name }) => name !== JOIN_TOKEN_SECRET,
   );

@@ -2,7 +2,6 @@
 import { selectMachinePreferences, toPreferField } from "../../../api/restore-conflict.ts";
 import { selectRestoreScope } from "../../../api/restore-scope.ts";
 import type { VolumeRestoreScope } from "../../../api/volume-restore.ts";
-import { listReferencedSecretFiles } from "../../../config/secret-files.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { sendWithPasswords } from "../../actions/volume-restore.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
@@ -16,7 +15,7 @@ import {
   problemFromError,
 } from "../model.ts";
 import type { ApplySession } from "../session.ts";
-import { reachesDestination } from "./stored-backups.ts";
+import { selectDestinationSecrets } from "./stored-backups.ts";
 
 const mayRestore = (one: PlannedMachine): boolean =>
   one.action === "set-up" && one.problems.length === 0 && one.document.backup?.volumes !== undefined;
@@ -79,10 +78,7 @@ async function planVolumeRestore(
   scope: VolumeRestoreScope | undefined,
 ): Promise<Known<PlannedMachine>> {
   if (scope === undefined) return ok(one);
-  const needed = listReferencedSecretFiles(one.document, reachesDestination);
-  const secrets = Object.fromEntries(
-    Object.entries(one.secrets).filter(([key]) => needed.some((file) => file.name === key)),
-  );
+  const secrets = selectDestinationSecrets(one.document, one.secrets);
   const prefer = selectMachinePreferences(one.machine.name, request.prefer);
   const body = { scope, mode: volumeData.mode, ...toPreferField(prefer) };
   const planned = await sendWithPasswords(context, volumeData, (passwords) =>

@@ -14,7 +14,7 @@ import type { Known } from "../../engine/model.ts";
 import { withUnsavedNode } from "../../store/store.ts";
 import type { RenderedMachine } from "../model.ts";
 import { lintMissingSecrets } from "../plan/machine.ts";
-import { type ReadSecret, readSecrets } from "../../actions/secrets.ts";
+import { type ReadSecret, type SecretsByName, readSecrets } from "../../actions/secrets.ts";
 
 export interface ReadableBackup extends StoredBackup {
   /** Streams the encrypted file. `founder` fetches it from the bucket or from its own disk. */
@@ -27,7 +27,13 @@ export interface BackupListing {
   readonly problems: readonly string[];
 }
 
-export const reachesDestination = (field: string): boolean => /^(?:backup|proxy)\./.test(field);
+const reachesDestination = (field: string): boolean => /^(?:backup|proxy)\./.test(field);
+
+/** Returns those of the secrets with which a machine reaches the document's backup destinations. */
+export function selectDestinationSecrets(document: RenderedMachine["document"], secrets: SecretsByName): SecretsByName {
+  const needed = listReferencedSecretFiles(document, reachesDestination);
+  return Object.fromEntries(Object.entries(secrets).filter(([key]) => needed.some(({ name }) => name === key)));
+}
 
 export async function listStoredBackups(
   context: CctlContext,

@@ -37,6 +37,13 @@ async function pushBundlesOf(
   return ok(undefined);
 }
 
+/** Returns the backup's SHA-256. */
+export async function uploadCheckedBackup(client: NodeClient, backup: CheckedBackup): Promise<Known<string>> {
+  const sent = await uploadBackup(client, backup.name, backup.read(client));
+  if (!sent.ok || sent.value === backup.sha256) return sent;
+  return fail("backup-changed", `${backup.name} has changed since it was verified`);
+}
+
 /** Returns the function that supplies a first boot. `backup` is undefined for a machine that does not restore. */
 export function createFirstBootUploader(
   run: Run,
@@ -52,9 +59,8 @@ export function createFirstBootUploader(
     lacksBundles = false;
     if (backup === undefined || restore?.isUploadDue !== true) return ok(hasPushed);
     run.report(one.label, `uploading ${backup.name}`);
-    const sent = await uploadBackup(client, backup.name, backup.read(client));
+    const sent = await uploadCheckedBackup(client, backup);
     if (!sent.ok) return sent;
-    if (sent.value !== backup.sha256) return fail("backup-changed", `${backup.name} has changed since it was verified`);
     const started = await client.post("/v1/restore", { sha256: sent.value }, toK0sConsentHeader(k0sConsent));
     // The status may be older than an upload that has already arrived, or the machine may have rebooted meanwhile.
     return started.ok || hasErrorCode(started.error, "busy", "upload") ? ok(true) : started;

@@ -64,19 +64,21 @@ export function lintRestoreRequest(machines: readonly InspectedMachine[], reques
   ];
 }
 
+export function lintBackupName(backup: PlannedRestore["backup"], cluster: ClusterSnapshot["cluster"]): Finding[] {
+  const { name } = backup.manifest.cluster;
+  if (name === cluster.name) return [];
+  const message = `${backup.name} is a backup of cluster ${name}, but the file describes cluster ${cluster.name}`;
+  return [planProblem("other-cluster", message, "choose another backup with --backup, or correct cluster.name")];
+}
+
 export function lintRestore({ restore, request, cluster, machines, founder }: ClusterSnapshot): readonly Finding[] {
   if (restore === undefined) return [];
   const { backup, preview } = restore;
-  const { name, id } = backup.manifest.cluster;
+  const { id } = backup.manifest.cluster;
   const problems = preview.ok
     ? []
     : [problemFromError({ ...preview.error, message: `${founder}: ${preview.error.message}` })];
-  if (name !== cluster.name) {
-    const message = `${backup.name} is a backup of cluster ${name}, but the file describes cluster ${cluster.name}`;
-    problems.push(
-      planProblem("other-cluster", message, "choose another backup with --backup, or correct cluster.name"),
-    );
-  }
+  problems.push(...lintBackupName(backup, cluster));
   const strangers = machines.filter(({ status }) => status.clusterID !== undefined && status.clusterID !== id);
   if (strangers.length > 0) {
     const message = `the backup is of cluster ${toBackupClusterId(id)}, but these workers belong to another: ${formatLabels(strangers)}`;

@@ -25,8 +25,8 @@ import { sendRecoveryKeyIfNeeded } from "../../actions/recovery-key.ts";
 import { readClusterRecords } from "../../store/cluster-record.ts";
 import { isManagedMachine } from "../../store/managed-nodes.ts";
 import { withLaterControllers } from "./later-controllers.ts";
-import { CLUSTER_APPLY_NEXT_STEP, formatRejoinInstructions, formatRestorePlan } from "./output.ts";
-import { concludeRehearsal, formatRehearsalPlan, refuseClusterMachine } from "./rehearsal.ts";
+import { CLUSTER_APPLY_NEXT_STEP, formatRehearsalPlan, formatRejoinInstructions, formatRestorePlan } from "./output.ts";
+import { concludeRehearsal, refuseClusterMachine } from "./rehearsal.ts";
 import { isUnknownBodyField } from "../../client/too-old.ts";
 import { uploadBackup, verifyAndDecrypt } from "./upload.ts";
 import { parseWorkloadTimeout, waitForWorkload, WORKLOAD_TIMEOUT_FLAG } from "./wait.ts";
@@ -115,7 +115,7 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
   });
 }
 
-interface RestoreSession extends VolumeDataSession {
+export interface RestoreSession extends VolumeDataSession {
   /** The node as the operator named it. */
   readonly node: string;
   readonly timeoutMs: number | undefined;
@@ -130,7 +130,7 @@ async function isManagedByFile(context: CctlContext, { backup }: RestoreAnswer):
   return records.ok && records.value.some(({ record }) => isManagedMachine(record, backup.hostname));
 }
 
-async function planRestore(
+export async function planRestore(
   session: RestoreSession,
   { file, manifest }: { readonly file: string; readonly manifest: BackupManifest | undefined },
   body: RestoreBody,
@@ -210,7 +210,7 @@ async function startRestore(
 }
 
 /** `operation` is undefined if it has already succeeded. */
-async function followRestore(
+export async function followRestore(
   session: RestoreSession,
   answer: RestoreAnswer,
   operation: string | undefined,

@@ -131,3 +131,32 @@ export function formatRecoveryNextSteps(
       : formatRejoinInstructions(client.name, restored, isFileManaged);
   return `${outcome}${rejoin}${isFileManaged ? next : ""}`;
 }
+
+export function formatRehearsalPlan(
+  label: string,
+  {
+    backup,
+    k0s,
+    rehearsal,
+    lost,
+    conflicts,
+    warnings,
+  }: Pick<RestoreAnswer, "backup" | "k0s" | "rehearsal" | "lost" | "conflicts" | "warnings">,
+  nowMs: number,
+  volumeLines: readonly string[],
+): string {
+  const age = formatAge(nowMs - Date.parse(backup.at));
+  return [
+    `rehearsal of a restore on ${label}; the original cluster is not changed`,
+    escapeControlChars(
+      `  from the backup of cluster ${backup.cluster} that ${backup.hostname} created at ${backup.at}, ${age}`,
+    ),
+    ...formatK0sChange(k0s, "  "),
+    ...formatPlanSection("not restored", lost),
+    ...formatRestoreComparison({ volumes: volumeLines, conflicts }),
+    ...formatPlanSection("blocked", rehearsal?.blocked ?? []),
+    ...formatPlanSection("the node itself may still reach", rehearsal?.reachable ?? []),
+    ...formatWarnings(warnings),
+    "",
+  ].join("\n");
+}

@@ -1,4 +1,4 @@
-/** The parts of `cctl restore` that apply with `--rehearse`. */
+/** The guards and the verdict of `--rehearse`, for `cctl restore` and `cctl cluster apply`. */
 import { formatVolumeRestoreItem } from "../../../api/messages/volume-restore.ts";
 import type { RestoreAnswer } from "../../../api/restore.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
@@ -6,52 +6,36 @@ import { type Result, ok } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import type { NodeClient } from "../../client/client.ts";
 import { formatPlanSection } from "../../output/plan-section.ts";
-import { escapeControlChars, formatShortDuration } from "../../output/printable.ts";
-import { formatRestoreComparison } from "../../output/restore-comparison.ts";
+import { formatShortDuration } from "../../output/printable.ts";
 import { printIfText } from "../../shell/print-response.ts";
 import { readClusterRecords } from "../../store/cluster-record.ts";
-import { sharesMachines } from "../../store/cluster-select.ts";
+import { type MachineWithPin, sharesMachines } from "../../store/cluster-select.ts";
 import { formatAge, formatWarnings } from "./output.ts";
 import { waitForRestoredWorkload } from "./wait.ts";
-import { formatK0sChange } from "../../output/k0s-change.ts";
+
+export const NOT_A_SPARE_HINT = "rehearse on a spare machine or VM that is in no cluster file";
 
 /** A machine that was wiped has a new fingerprint, but its cluster still expects it, so its addresses count too. */
 export async function refuseClusterMachine(context: CctlContext, client: NodeClient): Promise<Result<void, AppError>> {
-  const records = await readClusterRecords(context, undefined);
-  if (!records.ok) return records;
   const status = await client.get("/v1/node");
   if (!status.ok) return status;
-  const { pin } = client;
-  const machine = { name: client.name, address: pin.address.replace(/^\[|\]?:\d+$/g, "") };
+  const { pin, name, label } = client;
+  const machine = { name, address: pin.address.replace(/^\[|\]?:\d+$/g, "") };
   const macs = status.value.json.macAddresses ?? [];
-  const identities = [{ machine, pin }, ...macs.map((mac) => ({ machine: { name: client.name, mac } }))];
-  const known = records.value.find(({ record }) => sharesMachines(record, identities, record.hubNetwork));
-  if (known === undefined) return ok(undefined);
-  return fail("rehearsal", `${client.label} is a machine of the cluster in ${known.path}`, {
-    hint: "rehearse on a spare machine or VM that is in no cluster file",
-  });
+  return refuseRecordedMachine(context, label, [{ machine, pin }, ...macs.map((mac) => ({ machine: { name, mac } }))]);
 }
 
-export function formatRehearsalPlan(
+/** Fails if the record of any cluster has a machine with one of these identities. */
+export async function refuseRecordedMachine(
+  context: CctlContext,
   label: string,
-  { backup, k0s, rehearsal, lost, conflicts, warnings }: RestoreAnswer,
-  nowMs: number,
-  volumeLines: readonly string[],
-): string {
-  const age = formatAge(nowMs - Date.parse(backup.at));
-  return [
-    `rehearsal of a restore on ${label}; the original cluster is not changed`,
-    escapeControlChars(
-      `  from the backup of cluster ${backup.cluster} that ${backup.hostname} created at ${backup.at}, ${age}`,
-    ),
-    ...formatK0sChange(k0s, "  "),
-    ...formatPlanSection("not restored", lost),
-    ...formatRestoreComparison({ volumes: volumeLines, conflicts }),
-    ...formatPlanSection("blocked", rehearsal?.blocked ?? []),
-    ...formatPlanSection("the node itself may still reach", rehearsal?.reachable ?? []),
-    ...formatWarnings(warnings),
-    "",
-  ].join("\n");
+  identities: readonly MachineWithPin[],
+): Promise<Result<void, AppError>> {
+  const records = await readClusterRecords(context, undefined);
+  if (!records.ok) return records;
+  const known = records.value.find(({ record }) => sharesMachines(record, identities, record.hubNetwork));
+  if (known === undefined) return ok(undefined);
+  return fail("rehearsal", `${label} is a machine of the cluster in ${known.path}`, { hint: NOT_A_SPARE_HINT });
 }
 
 /** Waits for the workload, prints the verdict, and fails unless the workload runs and every volume has its data. */

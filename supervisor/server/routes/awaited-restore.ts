@@ -15,6 +15,7 @@ import { readRestoreRecord } from "../../../state/restored.ts";
 import type { BackupDestination } from "../../backup/model.ts";
 import { listDestination, openBackupIn, selectDestinationsBeforeFirstBoot } from "../../backup/stored.ts";
 import { previewRestore } from "../../restore/fit.ts";
+import { previewRehearsal } from "../../restore/rehearsal-inspect.ts";
 import { isProvisioning } from "../accept-document.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { withPlannedFiles } from "../planned-files.ts";
@@ -52,6 +53,14 @@ const prepareSchema = z.strictObject({
     document: z.string().meta({ description: "the document in the backup" }),
   }),
   prefer: preferSchema,
+});
+
+const backupSchema = prepareSchema.shape.backup;
+const rehearsalSchema = z.strictObject({
+  document: z.string().meta({ description: "the document that the real restore would use" }),
+  backup: backupSchema.extend({
+    manifest: backupSchema.shape.manifest.extend({ nodeAddresses: backupManifestSchema.shape.nodeAddresses }),
+  }),
 });
 
 const refuse = (error: AppError, status: 404 | 409 | 503 = 409): ErrorResponse =>
@@ -101,6 +110,21 @@ export const AWAITED_RESTORE_ROUTES: readonly Route[] = [
     schema: prepareSchema,
     limitBytes: 2 * MAX_DOCUMENT_BODY_BYTES,
     run: (context) => runApiChangeExclusively(context.services, () => handlePrepare(context)),
+  }),
+  defineRouteWithBody({
+    id: "planRehearsal",
+    method: "POST",
+    path: "/v1/restore/rehearsal-plan",
+    role: "admin",
+    summary: "Check that a backup can be rehearsed on this machine, before it is installed or gets the backup",
+    schema: rehearsalSchema,
+    limitBytes: 2 * MAX_DOCUMENT_BODY_BYTES,
+    async run({ services, body, header }): Promise<RouteResult<"planRehearsal">> {
+      const document = parseFirstDocument(services, body.document);
+      if (!document.ok) return document.error;
+      const preview = await previewRehearsal(services, body, document.value, readK0sConsentHeader({ header }));
+      return preview.ok ? jsonResponse(200, preview.value) : refuse(preview.error);
+    },
   }),
 ];
 
