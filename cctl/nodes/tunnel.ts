@@ -1,5 +1,5 @@
 /** Reads a node's tunnel to its hub from its status, and points a kubeconfig through it. */
-import { parseDocument } from "yaml";
+import { isMap, isSeq, parseDocument } from "yaml";
 import type { KubeconfigAnswer, NodeAnswer } from "../../api/wire.ts";
 import { HUB_INTERFACE } from "../../config/cluster/model.ts";
 
@@ -32,7 +32,13 @@ export function replaceUrlHost(url: string, host: string): string {
 export function buildTunnelKubeconfig<T extends KubeconfigAnswer>(answer: T, host: string): T {
   const server = replaceUrlHost(answer.server, host);
   const document = parseDocument(answer.kubeconfig);
-  document.setIn(["clusters", 0, "cluster", "server"], server);
-  document.setIn(["clusters", 0, "cluster", "tls-server-name"], API_SERVER_NAME);
+  const clusters = document.get("clusters");
+  for (const entry of isSeq(clusters) ? clusters.items : []) {
+    // An entry that is an alias follows the one that it refers to.
+    const cluster = isMap(entry) ? entry.get("cluster") : undefined;
+    if (!isMap(cluster)) continue;
+    cluster.set("server", server);
+    cluster.set("tls-server-name", API_SERVER_NAME);
+  }
   return { ...answer, kubeconfig: document.toString({ lineWidth: 0 }), server, warnings: [] };
 }

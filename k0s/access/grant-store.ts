@@ -70,7 +70,7 @@ async function createKubeconfig(
     "client-certificate-data": encodeBase64(client.certificate),
     "client-key-data": encodeBase64(client.privateKey),
   };
-  // The context has the name that k0s gives it in its admin kubeconfig, which scripts may use.
+  // The cluster and the context have the names that k0s gives them in its admin kubeconfig, which scripts may use.
   const config = {
     apiVersion: "v1",
     kind: "Config",
@@ -79,7 +79,7 @@ async function createKubeconfig(
     "current-context": "Default",
     users: [{ name, user }],
   };
-  return ok(new Secret("kubeconfig", withSiteNames(stringify(config, { lineWidth: 0 }), clusterName)));
+  return ok(new Secret("kubeconfig", withSiteNames(stringify(config), clusterName, { usesAliases: true })));
 }
 
 async function deleteBindings(host: Host, grants: readonly GrantRecord[]): Promise<Result<void, AppError>> {

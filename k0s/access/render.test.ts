@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
+import { parse, parseDocument } from "yaml";
 import { pathWithKubernetesTools, testNeeding } from "../../test/runner/needs.ts";
 import { withSiteNames } from "./render.ts";
 
@@ -24,7 +25,30 @@ test("leaves a kubeconfig as it is if it already has its names or is malformed",
     expect(withSiteNames(text, "other")).toBe(text);
 });
 
-testNeeding(["kubectl"], "kubectl merges two clusters of one name, and still knows the context Default", () => {
+test("Default has k0s's cluster and user, and the current context has copies of them", () => {
+  const [original, named] = [parse(fromK0s("a")), parse(withSiteNames(fromK0s("a"), "shop"))];
+  const site = named["current-context"];
+  expect(site).toMatch(/^shop-[\da-f]{8}$/);
+  expect(named).toMatchObject({
+    clusters: [{ ...original.clusters[0], name: site }, ...original.clusters],
+    contexts: [...original.contexts, { name: site, context: { cluster: site, user: `user@${site}` } }],
+    users: [{ ...original.users[0], name: `user@${site}` }, ...original.users],
+  });
+});
+
+test("an older cctl that changes only the first cluster of a node's response changes both", () => {
+  const document = parseDocument(withSiteNames(fromK0s("a"), "shop", { usesAliases: true }));
+  document.setIn(["clusters", 0, "cluster", "server"], "https://tunnel.invalid");
+  expect(parse(String(document)).clusters[1].cluster.server).toBe("https://tunnel.invalid");
+});
+
+test("cctl writes out the aliases of a node's response", () => {
+  const response = withSiteNames(fromK0s("a"), "shop", { usesAliases: true });
+  expect(withSiteNames(response, "shop")).toBe(withSiteNames(fromK0s("a"), "shop"));
+  expect(withSiteNames(response, "shop")).not.toContain("*");
+});
+
+testNeeding(["kubectl"], "kubectl merges two clusters of one name, and still knows Default, local and user", () => {
   const cwd = mkdtempSync(`${tmpdir()}/corium-kubeconfigs-`);
   const config = (KUBECONFIG: string, ...argv: string[]): string =>
     Bun.spawnSync(["kubectl", "config", ...argv], { cwd, env: { KUBECONFIG, PATH: pathWithKubernetesTools } })
@@ -33,11 +57,16 @@ testNeeding(["kubectl"], "kubectl merges two clusters of one name, and still kno
   const loginOf = (files: string, context: string): string =>
     config(files, "view", "--minify", "--raw", "--context", context, "-o", "jsonpath={..server} {..token}");
   try {
-    for (const site of ["a", "b"]) writeFileSync(`${cwd}/${site}`, withSiteNames(fromK0s(site), "shop"));
+    for (const site of ["a", "b"])
+      writeFileSync(`${cwd}/${site}`, withSiteNames(fromK0s(site), "shop", { usesAliases: site === "b" }));
     for (const site of ["a", "b"]) {
       expect(loginOf("a:b", config(site, "current-context"))).toBe(`https://${site}.invalid key-${site}`);
       expect(loginOf(site, "Default")).toBe(`https://${site}.invalid key-${site}`);
     }
+    config("b", "set-cluster", "local", "--server=https://other.invalid");
+    config("b", "set-credentials", "user", "--token=other");
+    expect(loginOf("b", "Default")).toBe("https://other.invalid other");
+    expect(loginOf("b", config("b", "current-context"))).toBe("https://b.invalid key-b");
   } finally {
     rmSync(cwd, { recursive: true });
   }

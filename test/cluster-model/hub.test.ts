@@ -34,7 +34,11 @@ const listNamedPins = (): readonly string[] =>
     name === undefined ? [] : `${name} ${address.replace(":7443", "")}`,
   );
 
-const readServer = (name: string): unknown => parse(hub.operator.text(`${name}.kubeconfig`) ?? "").clusters[0].cluster;
+function readServer(name: string): unknown {
+  const [site, local] = parse(hub.operator.text(`${name}.kubeconfig`) ?? "").clusters;
+  expect(local).toEqual({ ...site, name: "local" });
+  return site.cluster;
+}
 
 async function expectRefusal(run: () => Promise<ProcessResult>, message: string): Promise<void> {
   const parseStore = (): unknown => readStore().map((text = "") => parse(text));

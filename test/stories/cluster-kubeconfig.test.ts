@@ -29,7 +29,7 @@ function applyReaching(isReached: (request: ApiServerProbeRequest) => boolean) {
 
 /** Gives the operator a kubeconfig with another server, and with more fields of the cluster. */
 function putOwn(server: string, more = ""): string {
-  const text = issued.replace(ENDPOINT, server).replace("certificate-authority-data", `${more}$&`);
+  const text = issued.replaceAll(ENDPOINT, server).replaceAll(/^( +)certificate-authority-data/gm, `$1${more}\n$&`);
   expect(text).not.toBe(issued);
   site.operator.put(PATH, text);
   return text;
@@ -45,12 +45,14 @@ test("writes the file but fails if the cluster cannot be reached, and succeeds a
     undefined,
   ]);
   expect(failed.err).toContain(`${PATH} does not reach the cluster at ${ENDPOINT}: connection refused`);
-  expect(failed.err).toContain(`set server (with tls-server-name: kubernetes) or proxy-url in ${PATH}`);
+  expect(failed.err).toContain(
+    `set server (with tls-server-name: kubernetes) or proxy-url for both clusters in ${PATH}`,
+  );
 
-  const tunnelled = putOwn("https://localhost:16443", "tls-server-name: kubernetes, ");
+  const tunnelled = putOwn("https://localhost:16443", "tls-server-name: kubernetes");
   expect((await applyReaching(({ tlsServerName }) => tlsServerName === "kubernetes")).status).toBe(0);
   expect(readFiles()).toEqual([tunnelled, undefined]);
-  const proxied = putOwn(ENDPOINT, 'proxy-url: "socks5://localhost:1080", ');
+  const proxied = putOwn(ENDPOINT, 'proxy-url: "socks5://localhost:1080"');
   expect((await applyReaching(({ proxyUrl }) => proxyUrl?.reveal() === "socks5://localhost:1080")).status).toBe(0);
   expect(readFiles()).toEqual([proxied, undefined]);
 });
@@ -61,7 +63,7 @@ test("retries while the API server starts", async () => {
 });
 
 test("keeps the settings for a proxy that is down, and prints no password", async () => {
-  const own = putOwn("https://api.example.com", 'proxy-url: "http://ann:hunter2@localhost:3128", ');
+  const own = putOwn("https://api.example.com", 'proxy-url: "http://ann:hunter2@localhost:3128"');
   const { status, all } = await applyReaching(() => false);
   expect([status, ...readFiles()]).toEqual([1, own, undefined]);
   expect([all.includes("through its proxy-url"), all.includes("hunter2")]).toEqual([true, false]);

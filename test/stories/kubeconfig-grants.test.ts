@@ -165,7 +165,7 @@ test("cluster apply in a fresh directory reuses the stored grant while it is val
     revoked: () => (grants.records = []),
     expiring: () => (grants.records = grants.records.map((grant) => ({ ...grant, expiresAt }))),
     foreign: () =>
-      site.operator.put(STORED_PATH, site.operator.text(PATH)?.replace("authority-data: ", "$&AAAA") ?? ""),
+      site.operator.put(STORED_PATH, site.operator.text(PATH)?.replaceAll("authority-data: ", "$&AAAA") ?? ""),
   };
   for (const [name, spoil] of Object.entries(spoilers)) {
     spoil();

@@ -238,7 +238,7 @@ async function replaceFile(
 
 function noteUnchecked({ io }: CctlContext, path: string, { server }: ApiServerRoute): void {
   const problem = `${path} was not checked: ${NOT_CHECKED.message}, so ${server} may be another machine from here`;
-  const hint = `forward a port to that address, and set server (with tls-server-name: kubernetes) in ${path}`;
+  const hint = `forward a port to that address, and set server (with tls-server-name: kubernetes) for both clusters in ${path}`;
   io.err(`cctl: warning: ${escapeControlChars(problem)}\n  hint: ${escapeControlChars(hint)}\n`);
 }
 
@@ -258,6 +258,6 @@ function explainUnreached(
     hint:
       reached.error.code === "kubernetes"
         ? "check the controllers with `cctl status`, then run the command again"
-        : `make that address reachable from this computer, then run the command again; to use a tunnel, a proxy or another address, set server (with tls-server-name: kubernetes) or proxy-url in ${path} first`,
+        : `make that address reachable from this computer, then run the command again; to use a tunnel, a proxy or another address, set server (with tls-server-name: kubernetes) or proxy-url for both clusters in ${path} first`,
   });
 }

@@ -53,7 +53,7 @@ describe("GET /v1/kubeconfig", () => {
     const { api } = await createNode(text, addresses);
     const response = await api.call("GET", "/v1/kubeconfig");
     expect([response.status, response.json["server"]]).toEqual([200, server]);
-    expect(String(response.json["kubeconfig"]).replaceAll('"', "")).toContain(`server: ${server},`);
+    expect(String(response.json["kubeconfig"])).toContain(`server: ${server}\n`);
     expect(response.headers.get("cache-control")).toBe("no-store");
   });
 

@@ -115,7 +115,7 @@ export async function readEmergencyKubeconfig(
   const sanCheck = pem === undefined ? undefined : checkCertificateCoversHost(pem, urlHostWithoutBrackets(server));
   const clusterName = node.value.document.cluster.name;
   const answer = {
-    kubeconfig: withSiteNames(rewritten.value.kubeconfig.reveal(), clusterName),
+    kubeconfig: withSiteNames(rewritten.value.kubeconfig.reveal(), clusterName, { usesAliases: true }),
     server: formatApiServerUrl(server),
     warnings: sanCheck?.isNamed === false ? [missingSanWarning(urlHostWithoutBrackets(server), sanCheck.names)] : [],
   };
