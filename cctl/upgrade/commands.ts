@@ -124,7 +124,8 @@ async function changeRelease(
   const options = parseUpgradeOptions(args, way);
   if (!options.ok) return options;
   const { bundle } = options.value;
-  const directory = bundle === undefined ? ok(undefined) : await findReleaseDirectory(context, bundle);
+  const directory =
+    bundle === undefined ? ok(undefined) : await findReleaseDirectory(context, bundle, selected.file?.cluster);
   if (!directory.ok) return directory;
   if (directory.value !== undefined)
     return runUpgradeChain(context, args, { options: options.value, selected, directory: directory.value });

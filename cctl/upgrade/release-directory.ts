@@ -4,6 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { join } from "node:path";
+import type { ClusterFile } from "../../config/cluster/model.ts";
 import {
   type IndexedRelease,
   MAX_RELEASE_INDEX_BYTES,
@@ -12,7 +13,7 @@ import {
   buildReleaseDownloadUrl,
 } from "../../lib/bundle/index-model.ts";
 import { parseUnverifiedReleaseIndex } from "../../lib/bundle/index-signature.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
 import { redactUrl } from "../../lib/core/redact-url.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
@@ -20,6 +21,8 @@ import { escapeControlChars } from "../output/printable.ts";
 import { isUrl } from "./select-bundle.ts";
 
 const DOWNLOAD_TIMEOUT_MS = 30_000;
+const UNTRUSTED_HINT =
+  "check that the certificate has the server's name, and pass -f with a cluster file that has its CA in trust.certificates";
 const READ_BYTES = 4 * 1024 * 1024;
 
 export interface ReleaseDirectory {
@@ -37,9 +40,10 @@ export async function isLocalDirectory({ files }: CctlContext, path: string): Pr
 export async function findReleaseDirectory(
   context: CctlContext,
   operand: string,
+  cluster: ClusterFile | undefined,
 ): Promise<Result<ReleaseDirectory | undefined, AppError>> {
   const source = operand.replace(/^([^?]*\/)index\.json(?=$|\?)/, "$1");
-  if (isUrl(source)) return URL.canParse(source) ? findOnServer(context, new URL(source)) : ok(undefined);
+  if (isUrl(source)) return URL.canParse(source) ? findOnServer(context, new URL(source), cluster) : ok(undefined);
   if (!(await isLocalDirectory(context, source))) return ok(undefined);
   const locate = (file: string): string => join(source, file);
   const text = await context.files.readText(locate(RELEASE_INDEX_FILE), { maxBytes: MAX_RELEASE_INDEX_BYTES });
@@ -51,22 +55,46 @@ export async function findReleaseDirectory(
   });
 }
 
-async function findOnServer(context: CctlContext, url: URL): Promise<Result<ReleaseDirectory | undefined, AppError>> {
+async function findOnServer(
+  context: CctlContext,
+  url: URL,
+  cluster: ClusterFile | undefined,
+): Promise<Result<ReleaseDirectory | undefined, AppError>> {
   if (url.pathname.endsWith(".raucb")) return ok(undefined);
   const locate = (file: string): string => buildReleaseDownloadUrl(url.href, file);
-  const index = await downloadIndex(context, locate(RELEASE_INDEX_FILE));
+  const trust = [...new Set(cluster?.machines.flatMap(({ settings }) => settings.trust?.certificates ?? []))].join(
+    "\n",
+  );
+  let index = await downloadIndex(context, locate(RELEASE_INDEX_FILE));
+  // The file's CAs come second, because a request that names CAs does not use this computer's own.
+  if (!index.ok && index.error.code === "tls" && trust !== "")
+    index = await downloadIndex(context, locate(RELEASE_INDEX_FILE), trust);
   if (index.ok) return ok({ index: index.value, locate });
-  if (url.pathname.endsWith("/"))
-    return fail("index", `failed to read the release index of ${redactUrl(url.href)}`, { cause: index.error });
+  const cause = index.error.code === "tls" ? { ...index.error, hint: UNTRUSTED_HINT } : index.error;
+  // Without a cluster file, the nodes may trust a CA that cctl does not know.
+  const failsOnNodes = cluster !== undefined && hasErrorCode(cause, "tls", "tls-expired", "tls-not-yet-valid");
+  if (url.pathname.endsWith("/") || failsOnNodes)
+    return fail("index", `failed to read the release index of ${redactUrl(url.href)}`, { cause });
   // A bundle's URL need not end in .raucb, and only the nodes have to reach it.
-  context.notify(escapeControlChars(`found no release index (${index.error.message}); taking the URL for a bundle`));
+  const reason = formatErrorOnOneLine(cause);
+  context.notify(escapeControlChars(`found no release index (${reason}); taking the URL for a bundle`));
   return ok(undefined);
 }
 
-async function downloadIndex({ http }: CctlContext, url: string): Promise<Result<ReleaseIndex, AppError>> {
+async function downloadIndex(
+  { http }: CctlContext,
+  url: string,
+  trust?: string,
+): Promise<Result<ReleaseIndex, AppError>> {
   // Plain HTTP is allowed, as it is for the bundles.
   const isPinned = url.startsWith("http:");
-  const response = await http({ url, isPinned, timeoutMs: DOWNLOAD_TIMEOUT_MS, maxBytes: MAX_RELEASE_INDEX_BYTES });
+  const response = await http({
+    url,
+    isPinned,
+    timeoutMs: DOWNLOAD_TIMEOUT_MS,
+    maxBytes: MAX_RELEASE_INDEX_BYTES,
+    ...(trust && { trust }),
+  });
   if (!response.ok) return response;
   const { status, body } = response.value;
   return status === 200

@@ -1,8 +1,10 @@
+import type { RequestOptions } from "node:https";
 import type { AppError } from "../core/app-error.ts";
 import { appError } from "../core/app-error.ts";
 import type { HttpClient, HttpClientResponse, HttpRequest } from "../core/ports.ts";
 import type { Result } from "../core/result.ts";
 import { err, ok } from "../core/result.ts";
+import { getWithNodeHttps } from "./http-node.ts";
 import { selectProxyUrl } from "./http-proxy.ts";
 import { type FetchTlsOptions, fetchWithTrust } from "./http-trust.ts";
 
@@ -95,8 +97,10 @@ async function fetchOnce(
     request.identity === undefined || !isSameOrigin || request.isPinned === true
       ? {}
       : { cert: request.identity.certificate, key: request.identity.privateKey.reveal() };
-  const send = (tls: FetchTlsOptions): Promise<Response> =>
-    fetch(url, {
+  const send = (tls: FetchTlsOptions): Promise<Response> => {
+    if (process.versions.bun === undefined && tls.ca !== undefined && url.protocol === "https:")
+      return getWithNodeHttps(url, { ...(tls as RequestOptions), headers: Object.fromEntries(headers), signal });
+    return fetch(url, {
       ...(request.proxy && { proxy: proxy ?? false }),
       ...(request.post === undefined ? {} : { method, body: request.post }),
       headers,
@@ -105,6 +109,7 @@ async function fetchOnce(
       signal,
       tls: { ...tls, ...identity },
     });
+  };
   try {
     const response = await sendWithRequestedTrust(request, send);
     if (proxy !== undefined && response.status === 407) return err(proxyError(url, proxy, 407));
@@ -185,7 +190,9 @@ export function fetchErrorToAppError(url: URL, thrown: unknown, proxy?: string):
 
 /** Classifies a fetch failure by Bun's and the system's error codes. */
 function errorByCode(url: URL, thrown: unknown): AppError {
-  const code = thrown instanceof Error && "code" in thrown ? String(thrown.code) : "";
+  // The fetch of Node.js wraps the error that has the code.
+  const source = thrown instanceof Error && !("code" in thrown) ? thrown.cause : thrown;
+  const code = source instanceof Error && "code" in source ? String(source.code) : "";
   const name = thrown instanceof Error ? thrown.name : "";
   const where = redactedUrl(url);
   if (name === "TimeoutError" || name === "AbortError") return appError("timeout", `the request to ${where} timed out`);

@@ -7,9 +7,11 @@ import type { IndexedRelease } from "../../lib/bundle/index-model.ts";
 import { signReleaseIndex } from "../../lib/bundle/index-signature.ts";
 import { k0sMinorOf } from "../../lib/bundle/model.ts";
 import type { HttpClient } from "../../lib/core/ports.ts";
+import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { StatusCollectors } from "../../supervisor/status/status.ts";
+import { issueTestCertificate } from "../support/certificate-chain.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { SAMPLE_K0S_IMAGES, sampleBundleOf } from "../support/fake-images.ts";
 import { DAY_MS, createReleaseSigningKey, sampleReleaseIndex } from "../support/releases.ts";
@@ -282,6 +284,28 @@ test("takes the steps from a server whose index has expired, and never shows the
   files.set(urlOf("latest"), buildFakeUpgradeBundle(release("1.2.1", 38)));
   await upgrade(urlOf("latest").replace(/\?.*/, ""));
   expect(site.versions()).toEqual(["1.2.1"]);
+});
+
+test("trusts the cluster file's CAs for a release server, and stops if its certificate is still not trusted", async () => {
+  const site = await startSite({ n1: "single" });
+  const { certificate } = await issueTestCertificate("site", { isCa: true });
+  const http: HttpClient = async ({ url, trust }) =>
+    trust?.includes(certificate.trim()) === true
+      ? ok({ status: 200, url, body: Buffer.from(signIndex(STEPS.slice(0, 2))) })
+      : fail("tls", "the certificate is not trusted");
+  const upgrade = (nodes: string) =>
+    site.cctl(`upgrade ${nodes} https://releases.example.net/corium --kubernetes --dry-run`, { http });
+
+  const untrusted = await upgrade("-f /cluster.yaml");
+  expect(untrusted.err).toMatch(/failed to read the release index.*not trusted\n.*trust\.certificates/);
+  expect((await upgrade("n1")).err).toMatch(/trust\.certificates\); taking the URL for a bundle/);
+
+  const file = Bun.YAML.parse(site.operator.text("/cluster.yaml") ?? "") as { all: object };
+  site.operator.put(
+    "/cluster.yaml",
+    JSON.stringify({ ...file, all: { ...file.all, trust: { certificates: [certificate] } } }),
+  );
+  expect((await upgrade("-f /cluster.yaml")).out).toContain("1.2.0");
 });
 
 test("starts the next step only when the virtual IP has a holder", async () => {
