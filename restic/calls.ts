@@ -16,6 +16,7 @@ import type {
   SkippedFile,
 } from "./model.ts";
 import {
+  hasPermanentRefusal,
   parseBackupSummary,
   parseIds,
   parseListedFiles,
@@ -51,11 +52,13 @@ async function callRestic(
     stdin: password,
     timeoutMs,
     maxOutputBytes: MAX_OUTPUT_BYTES,
+    isFatalOutput: hasPermanentRefusal,
     ...(signal && { signal }),
   });
   if (signal?.aborted === true) return fail("stopped", `restic ${command} was stopped`);
   const isDone = result.exitCode === 0 || (command === "backup" && result.exitCode === INCOMPLETE_SNAPSHOT);
-  return isDone && !result.timedOut ? ok(result) : err(resticError(command, result));
+  const isStopped = result.timedOut || hasPermanentRefusal(result.stderr);
+  return isDone && !isStopped ? ok(result) : err(resticError(command, result));
 }
 
 async function runRestic(...call: Parameters<typeof callRestic>): Outcome {

@@ -1,10 +1,18 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { readFileSync } from "node:fs";
-import type { ExecResult } from "../lib/core/ports.ts";
+import { formatErrorOnOneLine } from "../lib/core/app-error.ts";
+import type { Exec, ExecResult } from "../lib/core/ports.ts";
 import { Secret } from "../lib/core/secret.ts";
-import { createSnapshot, listSnapshots, restoreSnapshot } from "./calls.ts";
-import { parseBackupSummary, parseLock, parseSkippedFiles, parseSnapshots, resticError } from "./parse.ts";
+import { checkRepository, createSnapshot, listSnapshots, restoreSnapshot } from "./calls.ts";
+import {
+  hasPermanentRefusal,
+  parseBackupSummary,
+  parseLock,
+  parseSkippedFiles,
+  parseSnapshots,
+  resticError,
+} from "./parse.ts";
 
 const REPOSITORY = { location: "/r", password: new Secret("password", "x"), options: [], env: {} };
 const REQUEST = { path: "/srv/a", hostname: "n1", tags: [] };
@@ -67,6 +75,40 @@ test("a timeout names the request that restic kept retrying", () => {
     code: "timeout",
     message: expect.stringMatching(/^restic init timed out: List\(key\) returned error.*: EOF$/),
   });
+});
+
+test.each([
+  ["archived-restore-0.14", "archived", /archive storage class.*lifecycle rule/, true],
+  ["archived-restore-0.18", "archived", /archive storage class.*lifecycle rule/, true],
+  ["archived-check-0.18", "archived", /archive storage class.*lifecycle rule/, true],
+  ["limit-backup-0.18", "s3", /size limit.*PutObject: 413 Request Entity Too Large\)/, true],
+  ["bare-limit-backup-0.14", "s3", /size limit/, true],
+  ["expired-restore-0.18", "damaged", /lifecycle rule .* expires/, false],
+  ["no-config-snapshots-0.14", "damaged", /config file.*lifecycle rule .* expires/, false],
+  ["no-config-snapshots-0.18", "damaged", /config file.*lifecycle rule .* expires/, false],
+  ["redirect-snapshots-0.14", "s3", /redirects/, false],
+  ["console-snapshots-0.14", "s3", /not an S3 API/, false],
+  ["gateway-backup-0.18", "tool-failed", /502 Bad Gateway$/, false],
+] as const)("names the cause of %s, and stops restic only if no retry can help", async (name, code, text, isFatal) => {
+  const stderr = readSample(`${name}.stderr`);
+  let isStopped: boolean | undefined;
+  const exec: Exec = async ({ argv, isFatalOutput }) => {
+    isStopped = isFatalOutput?.(stderr);
+    return { ...SILENT, argv, stderr, ...(isFatal ? { exitCode: null, signal: "SIGTERM" } : { exitCode: 1 }) };
+  };
+  const result = await checkRepository({ exec }, { ...REPOSITORY, location: "s3:https://s3.example.net/shop" });
+  expect([result, isStopped]).toMatchObject([{ error: { code } }, isFatal]);
+  expect(result.ok || formatErrorOnOneLine(result.error)).toMatch(text);
+});
+
+test("a file's name does not stop restic", () => {
+  const item = "/srv/Save(x) failed: 413 Payload Too Large";
+  expect(hasPermanentRefusal(JSON.stringify({ message_type: "error", item }))).toBe(false);
+});
+
+test("a directory's missing files are not blamed on a lifecycle rule", () => {
+  const stderr = readSample("expired-restore-0.18.stderr");
+  expect(resticError("restore", { ...SILENT, argv: ["restic", "--repo=/r"], stderr }).hint).toStartWith("repair");
 });
 
 test("refuses to restore a snapshot whose path leaves the target", async () => {

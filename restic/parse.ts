@@ -4,6 +4,7 @@ import { z } from "zod";
 import { type AppError, appError } from "../lib/core/app-error.ts";
 import { parseJson } from "../lib/core/json.ts";
 import type { ExecResult } from "../lib/core/ports.ts";
+import { ARCHIVED_OBJECT_ERROR, NOT_S3_ERROR, REDIRECT_HINT, UPLOAD_LIMIT_ERROR } from "../lib/core/s3-errors.ts";
 import type { ListedFile, ResticBackupSummary, ResticLock, ResticSnapshot, SkippedFile } from "./model.ts";
 
 const ENOENT = 2;
@@ -79,9 +80,25 @@ export function parseLock(stdout: string): ResticLock | undefined {
 }
 
 export const DAMAGED_REPOSITORY_HINT = "repair or replace it, see docs/guides/backup-volumes.md#a-damaged-repository";
+export const EXPIRED_OBJECTS_HINT = `remove any lifecycle rule of the bucket that expires objects under volumes/; then ${DAMAGED_REPOSITORY_HINT}`;
+
+type KnownFailure = readonly [RegExp, AppError];
+
+/** Matches the line of a failed request, and not the name of a file that has the same words. */
+const failedRequest = (reason: RegExp): RegExp =>
+  new RegExp(`^\\w+\\(\\S+(, \\d+)*\\) (returned error, retrying after \\S+|failed:) .*(${reason.source})`, "i");
+
+/** restic would retry these for 15 minutes. It prints the store's message, and not the code `InvalidObjectState`. */
+const PERMANENT_REFUSALS: readonly KnownFailure[] = [
+  [
+    failedRequest(/InvalidObjectState|not valid for the object's (storage class|access tier|state)|object is archived/),
+    ARCHIVED_OBJECT_ERROR,
+  ],
+  [failedRequest(/(Entity|Payload|Content) ?Too ?Large|upload exceeds the maximum/), UPLOAD_LIMIT_ERROR],
+];
 
 /** The first match decides. A request that failed makes restic report damage too, so damage comes last. */
-const KNOWN_FAILURES: readonly (readonly [RegExp, AppError])[] = [
+const KNOWN_FAILURES: readonly KnownFailure[] = [
   [
     /no space left on device|quota exceeded|QuotaExceeded|minimum free (drive|disk) threshold/i,
     appError("backup-room", "no space is left", { hint: "free some space there, then try again" }),
@@ -100,34 +117,59 @@ const KNOWN_FAILURES: readonly (readonly [RegExp, AppError])[] = [
   ],
   [/repository is already locked/, appError("locked", "the repository is locked")],
   [
-    /ciphertext verification failed|nonce is invalid|invalid data returned|not found in (repository|index)|does not match|contains errors|is damaged|<(data|index|snapshot)\/.*(no such file|does not exist|too short|unexpected EOF)/,
+    /: 30[1278] (Moved Permanently|Found|(Temporary|Permanent) Redirect)/,
+    appError("s3", "the server redirects the requests", { hint: REDIRECT_HINT }),
+  ],
+  [/Last-Modified time format is invalid/, NOT_S3_ERROR],
+  [
+    /ciphertext verification failed|nonce is invalid|invalid data returned|not found in (repository|index)|does not match|contains errors|is damaged|config file: .*key does not exist|<(data|index|snapshot)\/.*(no such file|does not exist|Key not found|too short|unexpected EOF)/,
     appError("damaged", "the repository is damaged", {
       hint: DAMAGED_REPOSITORY_HINT,
     }),
   ],
 ];
 
-export function resticError(command: string, result: ExecResult): AppError {
-  if (result.failure !== undefined) return appError("tool", `failed to start restic: ${result.failure}`);
-  const lines = result.stderr
+/** restic quotes a web server's error page in full, of which only the title says anything. */
+const splitMessages = (stderr: string): readonly string[] =>
+  stderr
+    .replaceAll(/(?:<!doctype html[^>]*>\s*)?<html[^]{0,1000}?<title>([^<]*)<\/title>/gi, "$1\n")
     .split("\n")
     .flatMap((line) => (exitErrorSchema.safeParse(parseJson(line)).data?.message ?? line).split("\n"))
     .filter((line) => line.trim() !== "" && !line.startsWith("reading repository password"));
-  const quote = (line: string): string =>
-    line
-      .replace(/^Fatal: /, "")
-      .replaceAll(/(?<=:\/\/)[^\s/]*@|\p{Cc}/gu, "")
-      .slice(0, MAX_REASON_LENGTH);
+
+/** Returns true if restic reports a refusal that no retry will overcome. */
+export const hasPermanentRefusal = (stderr: string): boolean =>
+  splitMessages(stderr).some((line) => PERMANENT_REFUSALS.some(([pattern]) => pattern.test(line)));
+
+const quote = (line: string): string =>
+  line
+    .replace(/^Fatal: /, "")
+    .replaceAll(/(?<=:\/\/)[^\s/]*@|\p{Cc}/gu, "")
+    .slice(0, MAX_REASON_LENGTH);
+
+function findFailure(command: string, lines: readonly string[], known: readonly KnownFailure[]): AppError | undefined {
+  for (const [pattern, error] of known) {
+    const line = lines.find((each) => pattern.test(each));
+    if (line !== undefined) return { ...error, message: `${error.message} (restic ${command}: ${quote(line)})` };
+  }
+  return undefined;
+}
+
+export function resticError(command: string, result: ExecResult): AppError {
+  if (result.failure !== undefined) return appError("tool", `failed to start restic: ${result.failure}`);
+  const lines = splitMessages(result.stderr);
+  const refusal = findFailure(command, lines, PERMANENT_REFUSALS);
+  if (refusal !== undefined) return refusal;
   if (result.timedOut) {
     // restic retries a failed request for 15 minutes, and only those lines say what is wrong.
     const retried = lines.findLast((line) => line.includes("returned error, retrying"));
     return appError("timeout", `restic ${command} timed out${retried === undefined ? "" : `: ${quote(retried)}`}`);
   }
   if (result.signal !== null) return appError("tool-failed", `restic ${command} was killed by ${result.signal}`);
-  for (const [pattern, error] of KNOWN_FAILURES) {
-    const line = lines.find((each) => pattern.test(each));
-    if (line !== undefined) return { ...error, message: `${error.message} (restic ${command}: ${quote(line)})` };
-  }
+  const failure = findFailure(command, lines, KNOWN_FAILURES);
+  const isBucket = result.argv.some((word) => word.startsWith("--repo=s3:"));
+  if (failure?.code === "damaged" && isBucket && lines.some((line) => /does not exist|not found/.test(line)))
+    return { ...failure, hint: EXPIRED_OBJECTS_HINT };
   const reason = lines.find((line) => line.startsWith("Fatal: ")) ?? lines[0] ?? `exit status ${result.exitCode}`;
-  return appError("tool-failed", `restic ${command} failed: ${quote(reason)}`);
+  return failure ?? appError("tool-failed", `restic ${command} failed: ${quote(reason)}`);
 }

@@ -80,6 +80,7 @@ export const DOCUMENT_FINDING_CODES = {
     meaning: "a certificate or other PEM block is ignored by some or all programs on the node",
   },
   "bucket-in-endpoint": { severity: "warning", meaning: "the S3 endpoint seems to include the name of the bucket" },
+  "other-region": { severity: "warning", meaning: "the S3 region differs from the one in the AWS endpoint" },
   "no-dns": { severity: "warning", meaning: "all links have static addresses, and no DNS server is set" },
   "generated-mac": {
     severity: "warning",

@@ -21,6 +21,12 @@ export const s3ValidationMessages = {
       `the endpoint's host name starts with the bucket ${quoteUserText(bucket)}, and addressingStyle: virtual adds it again`,
       "remove the bucket from the host name",
     ),
+  otherRegion: (region: string, endpointRegion: string): ValidationProblem =>
+    problem(
+      "other-region",
+      `the region is ${quoteUserText(region)}, but the endpoint is in ${quoteUserText(endpointRegion)}, so AWS will refuse the requests`,
+      "use the endpoint of the bucket's region, and remove region",
+    ),
   ignoredQuery: (): ValidationProblem =>
     problem(
       "no-effect",

@@ -103,6 +103,7 @@ describe("backup", () =>
 describe("the address of an S3 bucket", () => {
   const at = (endpoint: string, more = "bucket: shop"): string =>
     s3(`secretAccessKey: x, ${more}`).replace("http://s3.lan:9000", endpoint);
+  const AWS = "https://s3.eu-west-1.amazonaws.com";
   const IN_ENDPOINT = "bucket-in-endpoint backup.s3.endpoint";
   const [PATH, VIRTUAL] = ["bucket: shop, addressingStyle: path", "bucket: shop, addressingStyle: virtual"];
   testRuleCases([
@@ -119,6 +120,8 @@ describe("the address of an S3 bucket", () => {
       at("https://s3.example.net", "bucket: Shop_1, addressingStyle: virtual"),
       "conflict backup.s3.addressingStyle",
     ],
+    ["accepts the region of an AWS endpoint", at(AWS, "bucket: shop, region: eu-west-1")],
+    ["warns about another region", at(AWS, "bucket: shop, region: us-east-1"), "other-region backup.s3.region"],
     ["warns about a query", at("https://s3.example.net?a=b"), "no-effect backup.s3.endpoint"],
   ]);
 

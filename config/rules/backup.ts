@@ -1,3 +1,4 @@
+import { findAwsEndpointRegion } from "../../lib/core/s3-region.ts";
 import { MAX_AGE_RECIPIENTS } from "../age-key.ts";
 import { parseIp } from "../ip.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
@@ -40,6 +41,7 @@ export function validateBackupConfig(context: ValidationRuleContext): void {
     context.report(["backup", "recipients"], crossFieldValidationMessages.manyRecipients(count, MAX_AGE_RECIPIENTS));
   if (backup.s3 === undefined) return;
   checkBucketAddress(context);
+  checkRegion(context);
   checkSecretSource(context, [...S3, "secretAccessKeyFrom"], backup.s3.secretAccessKeyFrom);
   const secret = ["secretAccessKey", "secretAccessKeyFrom"] as const;
   if (checkMutuallyExclusiveFields(context, S3, ...secret) && !secret.some((field) => context.given([...S3, field]))) {
@@ -77,6 +79,13 @@ function checkBucketAddress(context: ValidationRuleContext): void {
   if (isAddress) context.report(stylePath, s3ValidationMessages.virtualWithAddress());
   else if (!/^[a-z0-9.-]+$/.test(bucket) || !isDnsName(`${bucket}.${hostname.replace(/\.$/, "")}`))
     context.report(stylePath, s3ValidationMessages.virtualWithBucket(bucket));
+}
+
+function checkRegion(context: ValidationRuleContext): void {
+  const { endpoint, region } = context.draft.backup?.s3 ?? {};
+  const endpointRegion = endpoint === undefined ? undefined : findAwsEndpointRegion(endpoint);
+  if (region !== undefined && endpointRegion !== undefined && region !== endpointRegion)
+    context.report([...S3, "region"], s3ValidationMessages.otherRegion(region, endpointRegion));
 }
 
 export function validateBackupStoreConfig(context: ValidationRuleContext): void {

@@ -49,7 +49,7 @@ const s3 = z
       }),
     region: nonEmptyStringSchema.optional().meta({
       class: "host",
-      description: "Region used to sign requests. Default: us-east-1.",
+      description: "Region used to sign requests. Default: the region in an AWS endpoint, else us-east-1.",
       examples: ["eu-central-1"],
     }),
     bucket: checkedStringSchema((value) => (BUCKET.test(value) ? undefined : invalidValueMessages.bucket(value)), {

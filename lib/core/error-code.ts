@@ -22,6 +22,7 @@ export type ListedCode =
   | "already-open"
   | "already-running"
   | "architecture"
+  | "archived"
   | "argument"
   | "array-gone"
   | "array-mapping"

@@ -22,6 +22,8 @@ export interface ExecRequest {
   readonly maxOutputBytes?: number;
   /** Kills the process group when it is aborted. The group does not get the terminal's Ctrl-C. */
   readonly signal?: AbortSignal;
+  /** Gets each chunk of stderr. If it returns true, the program is stopped as after a timeout, but `timedOut` is false. */
+  readonly isFatalOutput?: (stderr: string) => boolean;
 }
 
 /**
@@ -120,6 +122,13 @@ export interface RandomAccessFileIo {
   statFilesystem(path: string): Promise<Result<FilesystemStat, AppError>>;
 }
 
+export interface S3Object {
+  readonly key: string;
+  readonly sizeBytes: number;
+  readonly storageClass?: string;
+  readonly modifiedAt?: string;
+}
+
 /**
  * A bucket in an S3-compatible store. Objects are written completely or not at all. Temporary failures are retried, and
  * `timeoutMs` covers all attempts.
@@ -128,7 +137,8 @@ export interface S3BucketClient {
   list(
     prefix: string,
     timeoutMs: number,
-  ): Promise<Result<readonly { readonly key: string; readonly sizeBytes: number }[], AppError>>;
+    options?: { readonly isFirstPageEnough?: boolean },
+  ): Promise<Result<readonly S3Object[], AppError>>;
   put(key: string, payload: RereadablePayload, timeoutMs: number): Promise<Result<void, AppError>>;
   get(key: string, timeoutMs: number): ByteStream;
   remove(key: string, timeoutMs: number): Promise<Result<void, AppError>>;

@@ -65,6 +65,12 @@ test("a timeout also kills grandchildren, even those that ignore SIGTERM", async
   await until("the grandchild has exited", async () => !(await isRunning(grandchild)), { limitMs: 30_000 });
 }, 60_000);
 
+test("stops a program that reports a fatal error", async () => {
+  const argv = ["sh", "-c", "echo hopeless >&2; exec sleep 600"];
+  const result = await exec({ argv, isFatalOutput: (text) => text.includes("hopeless") });
+  expect(result).toMatchObject({ signal: "SIGTERM", stderr: "hopeless\n", timedOut: false });
+});
+
 test("returns even if a leftover daemon keeps the pipes open", async () => {
   const result = await exec({ argv: ["sh", "-c", "sleep 120 & echo $!"] });
   expect(result).toMatchObject({ exitCode: 0, timedOut: false });

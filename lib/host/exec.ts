@@ -78,13 +78,19 @@ function run(request: ExecRequest, env: Readonly<Record<string, string>>, kill: 
       settle({ exitCode: null, signal: null });
     };
     let killTimer: ReturnType<typeof setTimeout> | undefined;
-    const timer = setTimeout(() => {
-      timedOut = true;
+    let isStopping = false;
+    const stop = (): void => {
+      if (isStopping) return;
+      isStopping = true;
       kill(child.pid, "SIGTERM");
       killTimer = setTimeout(() => {
         kill(child.pid, "SIGKILL");
         killTimer = setTimeout(abandon, GIVE_UP_AFTER_MS);
       }, KILL_AFTER_MS);
+    };
+    const timer = setTimeout(() => {
+      timedOut = true;
+      stop();
     }, request.timeoutMs ?? DEFAULT_TIMEOUT_MS);
 
     child.on("error", (thrown) => {
@@ -94,16 +100,19 @@ function run(request: ExecRequest, env: Readonly<Record<string, string>>, kill: 
     });
     // Always drain both streams, because a child that fills an unread pipe would hang forever.
     child.stdout?.on("data", stdout.add);
-    child.stderr?.on("data", stderr.add);
+    child.stderr?.on("data", (chunk: Buffer) => {
+      stderr.add(chunk);
+      if (request.isFatalOutput?.(chunk.toString()) === true) stop();
+    });
 
     let pipesTimer: ReturnType<typeof setTimeout> | undefined;
     child.on("close", (exitCode, signal) => {
       // A pending timer would keep the program's whole output in memory.
       clearTimeout(pipesTimer);
       clearTimeout(timer);
-      // After a timeout, still send SIGKILL to the group, because a grandchild may have ignored SIGTERM and closed its
+      // After a stop, still send SIGKILL to the group, because a grandchild may have ignored SIGTERM and closed its
       // pipes.
-      if (timedOut) kill(child.pid, "SIGKILL");
+      if (isStopping) kill(child.pid, "SIGKILL");
       clearTimeout(killTimer);
       settle({ exitCode, signal });
     });
@@ -113,7 +122,7 @@ function run(request: ExecRequest, env: Readonly<Record<string, string>>, kill: 
       pipesTimer = setTimeout(() => {
         clearTimeout(timer);
         clearTimeout(killTimer);
-        if (timedOut) kill(child.pid, "SIGKILL");
+        if (isStopping) kill(child.pid, "SIGKILL");
         child.stdout?.destroy();
         child.stderr?.destroy();
         settle({ exitCode, signal });

@@ -1,6 +1,7 @@
 import { afterAll, beforeEach, expect, test } from "bun:test";
 import { payloadFromBytes } from "../archive/archive.ts";
 import { collectStream } from "../archive/stream.ts";
+import { formatErrorOnOneLine } from "../core/app-error.ts";
 import type { S3BucketOpener } from "../core/ports.ts";
 import { Secret } from "../core/secret.ts";
 import { startForwardProxy } from "../../test/support/forward-proxy.ts";
@@ -122,4 +123,22 @@ test("an abort ends a request that gets no response", async () => {
   s3.fault = "hangs";
   const listed = await bucketOf("shop", { signal: AbortSignal.timeout(50) }).list("", 3_600_000);
   expect(listed).toMatchObject({ error: { code: "stopped" } });
+});
+
+const page = (status: number, headers = {}) => new Response("<!DOCTYPE html><html></html>", { status, headers });
+
+test.each([
+  ["an upload limit", () => page(413), /size limit .*HTTP 413.*client_max_body_size/],
+  ["a web console", () => page(200), /not an S3 API .*web page.*port/],
+  ["another web server", () => page(405), /not an S3 API .*HTTP 405/],
+  ["a proxy whose store is down", () => page(502), /:\d+: the server returned HTTP 502 \(tried 6 times\)$/],
+  [
+    "a redirect, without its secrets",
+    () => page(301, { location: "https://ann:hunter2@store.example.net/login?token=hunter2" }),
+    /redirects to https:\/\/store\.example\.net\/login \(/,
+  ],
+])("names %s", async (_, fetch, message) => {
+  await using server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch });
+  const put = await bucketOf("shop", { endpoint: server.url.origin }).put("a", payloadFromBytes(Buffer.of(1)), 60_000);
+  expect(put.ok || formatErrorOnOneLine(put.error)).toMatch(message);
 });

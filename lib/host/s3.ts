@@ -11,8 +11,11 @@ import { z } from "zod";
 import type { ErrorCode } from "../core/error-code.ts";
 import { type AppError, appError } from "../core/app-error.ts";
 import { type RereadablePayload, StreamError, streamErrorToResult } from "../core/byte-stream.ts";
-import type { S3BucketOpener } from "../core/ports.ts";
+import type { S3BucketOpener, S3Object } from "../core/ports.ts";
+import { redactUrl } from "../core/redact-url.ts";
 import { err, ok, type Result } from "../core/result.ts";
+import { ARCHIVED_OBJECT_ERROR, NOT_S3_ERROR, REDIRECT_HINT, UPLOAD_LIMIT_ERROR } from "../core/s3-errors.ts";
+import { resolveS3Region } from "../core/s3-region.ts";
 import { sha256Of } from "../core/sha256.ts";
 import { fetchErrorToAppError, readResponseBodyCapped } from "./http.ts";
 import { selectProxyUrl } from "./http-proxy.ts";
@@ -42,7 +45,15 @@ const MAX_PAGES = 100;
 /** A page of a listing has up to a thousand keys of at most 1 KiB each. */
 const PAGE_BYTES = 4 * 1024 * 1024;
 
-const objectSchema = z.object({ Key: z.string(), Size: z.coerce.number() });
+const optionalText = z.string().optional().catch(undefined);
+const objectSchema = z
+  .object({ Key: z.string(), Size: z.coerce.number(), StorageClass: optionalText, LastModified: optionalText })
+  .transform(({ Key, Size, StorageClass, LastModified }): S3Object => ({
+    key: Key,
+    sizeBytes: Size,
+    ...(StorageClass && { storageClass: StorageClass }),
+    ...(LastModified && { modifiedAt: LastModified }),
+  }));
 const pageSchema = z.object({
   ListBucketResult: z.object({
     // XML does not distinguish a single element from a list of one.
@@ -61,19 +72,19 @@ export const openS3Bucket: S3BucketOpener = (config) => {
     return result.ok ? ok(undefined) : result;
   };
   return {
-    async list(prefix, timeoutMs) {
+    async list(prefix, timeoutMs, { isFirstPageEnough = false } = {}) {
       const timeout = abortAfter(timeoutMs);
-      const found: { key: string; sizeBytes: number }[] = [];
+      const found: S3Object[] = [];
       let next: string | undefined;
       for (let count = 0; count < MAX_PAGES; count += 1) {
         const query = { "list-type": "2", prefix, ...(next && { "continuation-token": next }) };
         const result = await requestBody(config, { method: "GET", query }, timeout);
         if (!result.ok) return result;
         const page = pageSchema.safeParse(parseXml(result.value)).data?.ListBucketResult;
-        if (page === undefined) return err(storeError(config, "the response is not a valid bucket listing"));
-        found.push(...page.Contents.map(({ Key, Size }) => ({ key: Key, sizeBytes: Size })));
+        if (page === undefined) return err(explain(config, NOT_S3_ERROR, "its response is not a bucket listing"));
+        found.push(...page.Contents);
         next = page.NextContinuationToken;
-        if (page.IsTruncated !== "true" || next === undefined) return ok(found);
+        if (isFirstPageEnough || page.IsTruncated !== "true" || next === undefined) return ok(found);
       }
       return err(storeError(config, `the bucket listing has more than ${MAX_PAGES} pages`));
     },
@@ -118,7 +129,10 @@ async function requestBody(
   signal: AbortSignal,
 ): Promise<Result<Uint8Array, AppError>> {
   const response = await send(config, call, signal);
-  return response.ok ? readBody(config, response.value) : response;
+  const body = response.ok ? await readBody(config, response.value) : response;
+  // A web console responds to every request with its page. The header does not tell, because Swift's S3 API sends text/html.
+  const isPage = body.ok && /^\s*<(!doctype )?html/i.test(new TextDecoder().decode(body.value.subarray(0, 100)));
+  return isPage ? err(explain(config, NOT_S3_ERROR, "it responded with a web page")) : body;
 }
 
 async function readBody(config: BucketConfig, response: Response): Promise<Result<Uint8Array, AppError>> {
@@ -174,21 +188,41 @@ async function sendOnce(
         tls,
       }),
     );
-    return response.ok ? ok(response) : err(await readFailedResponse(config, response));
+    return response.ok ? ok(response) : err(await readFailedResponse(config, url, response));
   } catch (thrown) {
     if (thrown instanceof StreamError) return err({ error: thrown.error, isTemporary: false });
     return err({ error: requestError(config, thrown, proxy), isTemporary: isTemporaryException(thrown) });
   }
 }
 
-async function readFailedResponse(config: BucketConfig, response: Response): Promise<FailedAttempt> {
+async function readFailedResponse(config: BucketConfig, url: string, response: Response): Promise<FailedAttempt> {
   const { status } = response;
   const body = await readBody(config, response);
   const s3Error = body.ok ? errorSchema.safeParse(parseXml(body.value)).data?.Error : undefined;
-  const why = s3Error === undefined ? `the server returned HTTP ${status}` : `${s3Error.Code}: ${s3Error.Message}`;
   // AWS reports a stalled upload as RequestTimeout with status 400.
   const isTemporary = TEMPORARY_STATUSES.has(status) || s3Error?.Code === "RequestTimeout";
-  return { error: body.ok ? storeError(config, why.slice(0, 200)) : body.error, isTemporary, status };
+  // A proxy that refuses an upload may close the connection before it has sent its whole page.
+  const error = body.ok || status === 413 ? describeRefusal(config, url, response, s3Error) : body.error;
+  return { error, isTemporary, status };
+}
+
+function describeRefusal(
+  config: BucketConfig,
+  url: string,
+  { status, headers }: Response,
+  s3Error: z.output<typeof errorSchema>["Error"] | undefined,
+): AppError {
+  const why = s3Error ? `${s3Error.Code}: ${s3Error.Message}`.slice(0, 200) : `the server returned HTTP ${status}`;
+  if (s3Error?.Code === "InvalidObjectState") return explain(config, ARCHIVED_OBJECT_ERROR, why);
+  if (status === 413 || s3Error?.Code === "EntityTooLarge") return explain(config, UPLOAD_LIMIT_ERROR, why);
+  const location = status >= 300 && status < 400 ? headers.get("location") : null;
+  if (location !== null) {
+    const target = redactUrl(URL.parse(location, url)?.href ?? "an invalid URL").slice(0, 200);
+    return explain(config, appError("s3", `the server redirects to ${target}`, { hint: REDIRECT_HINT }), why);
+  }
+  // A store gives these statuses an error code. The others also come from a proxy that is in front of a real store.
+  const isOtherServer = s3Error === undefined && [400, 404, 405].includes(status);
+  return isOtherServer ? explain(config, NOT_S3_ERROR, why) : storeError(config, why);
 }
 
 /** Returns true for a dropped connection, and for a proxy that could not open the tunnel for now. */
@@ -201,6 +235,11 @@ function isTemporaryException(thrown: unknown): boolean {
 /** The message leaves out the endpoint's query, which may hold a token. */
 const storeError = ({ endpoint }: BucketConfig, message: string, code: ErrorCode = "s3"): AppError =>
   appError(code, `${endpoint.replace(/[?#].*/, "")}: ${message}`);
+
+const explain = (config: BucketConfig, known: AppError, evidence: string): AppError => ({
+  ...known,
+  ...storeError(config, `${known.message} (${evidence})`, known.code),
+});
 
 const stoppedError = (config: BucketConfig): AppError => storeError(config, "the request was stopped", "stopped");
 
@@ -229,7 +268,7 @@ function urlOf(config: BucketConfig, { key, query = {} }: S3Request): string {
 }
 
 async function signedHeaders(config: BucketConfig, { method, body }: S3Request, url: string): Promise<Headers> {
-  const { accessKeyId, region = "us-east-1" } = config;
+  const [{ accessKeyId }, region] = [config, resolveS3Region(config)];
   // Without this header the signature would not cover the body, which anyone could then replace over plain http.
   const headers = { "x-amz-content-sha256": body?.sha256 ?? sha256Of(""), ...(body && { "content-md5": body.md5 }) };
   const key = { accessKeyId, secretAccessKey: config.secretAccessKey.reveal() };

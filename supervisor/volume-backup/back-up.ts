@@ -18,6 +18,7 @@ import {
   excludedTag,
   type GoodCopy,
   type OrderedSnapshot,
+  repositoryDirectoryName,
   selectGoodCopies,
   sourceTag,
   type VolumeTask,
@@ -74,6 +75,8 @@ export async function backUpVolumes(task: VolumeTask): Promise<Result<string, Ap
   reportNewWarnings(task, earlier, volumes);
   // New snapshots reuse stored data, so in a damaged repository an older one may be the only one that is intact.
   if (damage !== undefined) return fail("damaged", `the new copies may be unusable: ${damage}`);
+  const readable = await own.value.destination.checkNotArchived?.(`${repositoryDirectoryName(own.value.name)}/data`);
+  if (readable?.ok === false) return readable;
   // Pruning can take long, and somebody is waiting for a copy. The next backup deletes what has expired.
   const pruned = copy ? ok(undefined) : await deleteExpired(task, own.value, attempts.value, snapshots.value);
   if (error !== undefined) return err(error);

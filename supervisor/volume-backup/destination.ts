@@ -5,10 +5,12 @@ import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type ByteStream, streamErrorToResult } from "../../lib/core/byte-stream.ts";
 import type { Host, ProxySettings } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import { resolveS3Region } from "../../lib/core/s3-region.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { ResticRepository } from "../../restic/model.ts";
 import { listBackupDirectory, resolveBucketSettings } from "../backup/destinations.ts";
 import { REMOTE_BACKUP_REQUEST_TIMEOUT_MS as TIMEOUT_MS } from "../backup/model.ts";
+import { checkNotArchived } from "./archive-probe.ts";
 import { type RepositoryDependencies, VOLUMES_NOT_SCHEDULED } from "./model.ts";
 
 /** File names are relative to `location`. */
@@ -18,6 +20,8 @@ export interface VolumeDestination extends Pick<ResticRepository, "location" | "
   /** Lists the files whose names start with the prefix. */
   list(prefix: string): Promise<Result<readonly string[], AppError>>;
   read(name: string): Promise<Result<Uint8Array, AppError>>;
+  /** Fails if a sample of the files below this directory shows that a lifecycle rule has archived some. */
+  checkNotArchived?(directory: string): Promise<Result<void, AppError>>;
   /** Writes a small file completely or not at all. */
   write(name: string, content: Uint8Array): Promise<Result<void, AppError>>;
 }
@@ -57,7 +61,7 @@ export async function openVolumeDestination(
   return ok({
     location,
     options: [
-      `s3.region=${s3.region ?? "us-east-1"}`,
+      `s3.region=${resolveS3Region(s3)}`,
       `s3.bucket-lookup=${s3.addressingStyle === "virtual" ? "dns" : "path"}`,
     ],
     env: { AWS_ACCESS_KEY_ID: s3.accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, ...proxyEnv.value },
@@ -66,6 +70,7 @@ export async function openVolumeDestination(
       const listed = await bucket.list(base + prefix, TIMEOUT_MS);
       return listed.ok ? ok(listed.value.map(({ key }) => key.slice(base.length))) : listed;
     },
+    checkNotArchived: (directory) => checkNotArchived(bucket, `${base}${directory}/`),
     read: (name) => readSmallFile(name, bucket.get(base + name, TIMEOUT_MS)),
     write: (name, content) =>
       bucket.put(

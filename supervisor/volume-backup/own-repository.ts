@@ -10,7 +10,7 @@ import { Secret } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { checkRepository, initRepository, listLocks, removeAllLocks } from "../../restic/calls.ts";
 import type { ResticRepository } from "../../restic/model.ts";
-import { DAMAGED_REPOSITORY_HINT } from "../../restic/parse.ts";
+import { DAMAGED_REPOSITORY_HINT, EXPIRED_OBJECTS_HINT } from "../../restic/parse.ts";
 import { NO_BACKUP_KEY_ERROR } from "../backup/model.ts";
 import { openVolumeDestination, type VolumeDestination } from "./destination.ts";
 import { passwordFileName, repositoryDirectoryName, type VolumeTask } from "./model.ts";
@@ -82,7 +82,9 @@ async function inspectRepository(at: VolumeDestination, name: string): Outcome<"
   if (!snapshots.ok) return snapshots;
   if (!keys.ok) return keys;
   if (snapshots.value.length === 0) return ok(keys.value.length === 0 ? "absent" : "half-created");
-  return fail("damaged", "the repository is damaged: its config file is missing", { hint: DAMAGED_REPOSITORY_HINT });
+  return fail("damaged", "the repository is damaged: its config file is missing", {
+    hint: at.location.startsWith("s3:") ? EXPIRED_OBJECTS_HINT : DAMAGED_REPOSITORY_HINT,
+  });
 }
 
 /** Writes the password file, unless it is intact and encrypted to the current recipients. */
@@ -162,6 +164,8 @@ async function checkData(task: VolumeTask, destination: VolumeDestination, ident
       hint: "run `cctl volume backup NODE`, then `cctl backup check NODE --volumes`",
     });
   }
+  const readable = await destination.checkNotArchived?.(`${repositoryDirectoryName(identity.name)}/data`);
+  if (readable?.ok === false) return readable;
   const restic = await openAs(task, destination, identity);
   return restic.ok ? checkRepository(task.host, restic.value) : restic;
 }

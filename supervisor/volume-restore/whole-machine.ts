@@ -103,10 +103,13 @@ async function planFromCatalog(
     }),
     ...(scope.volumes === undefined ? [undefined] : []),
   ];
-  const needed = unreadable.find(
+  const needed = unreadable.filter(
     (each) => generations.includes(each.node) && chosen.some((copy) => mayHoldNewerCopy(each, copy)),
   );
-  if (needed !== undefined && mode === "all") return err({ ...needed.error, hint: READABLE_HINT });
+  // Archived data is intact, so older copies must not take its place.
+  const archived = needed.find(({ error }) => error.cause?.code === "archived");
+  if (archived !== undefined) return err({ ...archived.error, hint: NONE_HINT });
+  if (needed[0] !== undefined && mode === "all") return err({ ...needed[0].error, hint: READABLE_HINT });
   const unused = new Set(snapshots.flatMap(({ name }) => (items.some((item) => item.name === name) ? [] : name)));
   const warnings = unreadable.map(({ error }) => `newer copies may be missing: ${summarize(error)}`);
   const isInLine = (copy: VolumeSnapshot): boolean => !passedOver.has(copy);

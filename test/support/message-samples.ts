@@ -236,6 +236,7 @@ const s3Samples: Samples<typeof s3ValidationMessages> = {
   bucketInPath: [["shop-backups", "shop-backups"]],
   bucketInHost: [["shop-backups", "shop-backups"]],
   bucketTwiceInHost: [["shop-backups"]],
+  otherRegion: [["us-east-1", "eu-central-1"]],
   ignoredQuery: [[]],
   virtualWithAddress: [[]],
   virtualWithBucket: [["Shop_Backups"]],

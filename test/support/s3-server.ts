@@ -14,6 +14,8 @@ const PAGE_SIZE = 2;
 export interface FakeS3Server {
   readonly endpoint: string;
   readonly objects: Map<string, Uint8Array>;
+  /** The storage class of each object that has one. An object in `GLACIER` cannot be read. */
+  readonly storageClasses: Map<string, string>;
   /** `spoils` stores corrupted bytes, and `hangs` never responds. */
   fault: "spoils" | "hangs" | undefined;
   /** The errors with which the next requests are refused. A DELETE takes effect even so. */
@@ -55,7 +57,10 @@ export function startFakeS3Server(keys?: CertificateAndKey): FakeS3Server {
     const from = Number(query.get("continuation-token"));
     const rows = keys
       .slice(from, from + PAGE_SIZE)
-      .map((key) => `<Contents><Key>${key}</Key><Size>${objects.get(key)?.length}</Size></Contents>`);
+      .map(
+        (key) =>
+          `<Contents><Key>${key}</Key><Size>${objects.get(key)?.length}</Size><StorageClass>${s3.storageClasses.get(key) ?? "STANDARD"}</StorageClass></Contents>`,
+      );
     const isMore = from + PAGE_SIZE < keys.length;
     const next = isMore ? `<NextContinuationToken>${from + PAGE_SIZE}</NextContinuationToken>` : "";
     return new Response(
@@ -91,6 +96,7 @@ export function startFakeS3Server(keys?: CertificateAndKey): FakeS3Server {
         return new Response();
       }
       if (request.method === "DELETE") return new Response(null, { status: objects.delete(key) ? 204 : 404 });
+      if (s3.storageClasses.get(key) === "GLACIER") return refusal(403, "InvalidObjectState");
       const found = objects.get(key);
       return found === undefined ? refusal(404, "NoSuchKey") : new Response(Buffer.from(found));
     },
@@ -98,6 +104,7 @@ export function startFakeS3Server(keys?: CertificateAndKey): FakeS3Server {
   const s3: FakeS3Server = {
     endpoint: `${keys === undefined ? "http://127.0.0.1" : "https://localhost"}:${server.port}`,
     objects,
+    storageClasses: new Map(),
     fault: undefined,
     refusals: [],
     close: () => server.stop(true),
