@@ -38,9 +38,11 @@ export function putReleasedFiles<Node extends NodeIdentity>(
   }
 }
 
-/** Lists the files of the volume repository that f788c7af wrote, relative to `backup.volumes.path`. */
-export const listReleasedRepositoryFiles = (): readonly (readonly [path: string, content: Buffer])[] =>
-  Object.entries(readJsonFixture<Record<string, string>>("f788c7af/volume-repository.json")).map(([path, base64]) => [
+/** Lists the files of the volume repository that a commit wrote, relative to `backup.volumes.path`. */
+export const listReleasedRepositoryFiles = (
+  commit = "f788c7af",
+): readonly (readonly [path: string, content: Buffer])[] =>
+  Object.entries(readJsonFixture<Record<string, string>>(`${commit}/volume-repository.json`)).map(([path, base64]) => [
     path,
     Buffer.from(base64, "base64"),
   ]);

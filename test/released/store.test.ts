@@ -22,6 +22,7 @@ test.each([
   ["c14db39", ["n1"]],
   ["8d5b85a8", ["n1"]],
   ["f788c7af", ["c1", "w1"]],
+  ["bd874e8a", ["c1", undefined]],
 ])("the store of %s knows its nodes and issues a certificate", async (commit, names) => {
   const operator = openReleasedStore(commit);
   expect(unwrap(await operator.store.nodes()).map(({ name }) => name)).toEqual(names);

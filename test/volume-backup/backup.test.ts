@@ -62,6 +62,14 @@ test("restores the copies that f788c7af wrote, with the key in that release's st
   expect(await node.restoreRows("/srv/shop", key)).toEqual(["42\n", "41\n"]);
 });
 
+test("restores the staged copy that bd874e8a added to that repository", async () => {
+  const node = createVolumeNode({ document: { cluster: { name: "demo" } } });
+  for (const [path, content] of listReleasedRepositoryFiles("bd874e8a"))
+    await Bun.write(`${node.disk}/${path}`, content);
+  const key = must(await openReleasedStore("f788c7af").store.readKey("backupKey"));
+  expect(await node.restoreRows("db", key)).toEqual(["at the pause"]);
+});
+
 test("neither an emptied volume nor a new machine of the same name displaces a copy", async () => {
   const node = createVolumeNode({ volumes: { keep: 1 } });
   node.write("db", "old machine");
