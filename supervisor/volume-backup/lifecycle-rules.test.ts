@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
-import { createFakeResticNode, FAKE_VOLUME } from "../../test/support/fake-restic.ts";
+import { createFakeResticNode, FAKE_DESTINATION, FAKE_VOLUME } from "../../test/support/fake-restic.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { startFakeS3Server, TEST_S3_CREDENTIALS } from "../../test/support/s3-server.ts";
 import { unwrap } from "../../test/support/unwrap.ts";
@@ -24,7 +24,7 @@ async function createNode(endpoint?: string) {
   return {
     ...node,
     document: readDocument(),
-    ports: { host: node.host, paths: nodePaths(), openBucket: openS3Bucket },
+    ports: { host: node.host, state: node.state, paths: nodePaths(), openBucket: openS3Bucket },
   };
 }
 
@@ -82,6 +82,22 @@ test.each(["snapshots", "restore"])(
     expect(result).toMatchObject({ error: { cause: { code: "archived" } } });
   },
 );
+
+test("a restore names the lifecycle rule if the newest repository's password file has expired", async () => {
+  const node = await createNode();
+  const path = `${FAKE_VOLUME}2`;
+  node.addCopy("a", ["sequence=1"], { sequence: 1 }, path);
+  node.addCopy("b", ["sequence=2"], { sequence: 2 }, path);
+  node.host.drop(`${FAKE_DESTINATION}/password-n1-bbbbbbbbbbbb.age`);
+  const scope = { cluster: "corium", nodes: ["n1"], otherNodes: [], volumes: [path] };
+  const request = { document: node.document, scope, passwords: node.passwords(), stage: "first-boot" } as const;
+  expect(await planMachineRestore(node.ports, { ...request, mode: "all" })).toMatchObject({
+    error: { cause: { hint: expect.stringContaining("lifecycle rule") } },
+  });
+  expect(unwrap(await planMachineRestore(node.ports, { ...request, mode: "readable" })).warnings).toContainEqual(
+    expect.stringContaining("its password file is missing"),
+  );
+});
 
 test("restic gets the region of an AWS endpoint", async () => {
   const { ports, document } = await createNode("https://s3.eu-central-1.amazonaws.com");

@@ -10,6 +10,7 @@ import { openVolumeDestination, type VolumeDestination } from "./destination.ts"
 import {
   PASSWORD_FILE_PREFIX,
   parsePasswordFileName,
+  passwordFileName,
   type RepositoryDependencies,
   repositoryDirectoryName,
   RESTIC_WORK_DIRECTORY,
@@ -48,6 +49,27 @@ export async function listRepositories(
     repositories.push({ ...parsed, encryptedPassword: content.value, info: infos.value.get(parsed.name) });
   }
   return ok(repositories);
+}
+
+/** Lists the repositories that have snapshots but no password file, which is the first to expire under a lifecycle rule. */
+export async function listRepositoriesWithoutPassword(
+  ports: RepositoryDependencies,
+  document: Document,
+  listed: readonly StoredRepository[],
+): Promise<Result<readonly Omit<StoredRepository, "encryptedPassword">[], AppError>> {
+  const destination = await openVolumeDestination(ports, document);
+  if (!destination.ok) return destination;
+  const infos = await readRepositoryInfos(destination.value);
+  if (!infos.ok) return infos;
+  const found = [];
+  for (const [name, info] of infos.value) {
+    const parsed = parsePasswordFileName(passwordFileName(name));
+    if (parsed === undefined || listed.some((each) => each.name === name)) continue;
+    const snapshots = await destination.value.list(`${repositoryDirectoryName(name)}/snapshots/`);
+    if (!snapshots.ok) return snapshots;
+    if (snapshots.value.length > 0) found.push({ ...parsed, info });
+  }
+  return ok(found);
 }
 
 /** Prepares the calls to one repository. The first call fails with `wrong-key` if the password is wrong. */

@@ -21,7 +21,12 @@ import {
 import { openVolumeDestination } from "../volume-backup/destination.ts";
 import { readFutureLimitMs } from "../volume-backup/future-limit.ts";
 import { compareNewestFirst, orderSnapshots } from "../volume-backup/order.ts";
-import { type StoredRepository, listRepositories, openRepository } from "../volume-backup/repositories.ts";
+import {
+  type StoredRepository,
+  listRepositories,
+  listRepositoriesWithoutPassword,
+  openRepository,
+} from "../volume-backup/repositories.ts";
 import { readTakeovers } from "../volume-backup/takeovers.ts";
 import type { RestoreHistory } from "./choose-copy.ts";
 import { readRollbacks } from "./rollbacks.ts";
@@ -70,6 +75,10 @@ export function openRepositoryByName(
   return Promise.resolve(fail("wrong-key", "your backup key does not decrypt its password", { hint }));
 }
 
+const MISSING_PASSWORD_ERROR = appError("damaged", "its password file is missing", {
+  hint: "if a lifecycle rule of the bucket has expired objects under volumes/, remove it and recover their earlier versions",
+});
+
 const failToRead = (cause: AppError) => fail("volume-restore", "failed to read the backup destination", { cause });
 
 async function readHistory(
@@ -95,7 +104,7 @@ export async function readCatalog(
   if (!listed.ok) return failToRead(listed.error);
   const repositories = listed.value.filter(({ node }) => includesNode(node.toLowerCase()));
   const hasPassword = ({ name }: StoredRepository): boolean => Object.hasOwn(access.passwords, name);
-  const findOtherCluster = ({ info = { sequence: 0 } }: StoredRepository): string | undefined =>
+  const findOtherCluster = ({ info = { sequence: 0 } }: Pick<StoredRepository, "info">): string | undefined =>
     isOfCluster(info, clusterId) ? undefined : info.clusterId;
   const closed = repositories
     .filter((stored) => !hasPassword(stored))
@@ -113,6 +122,15 @@ export async function readCatalog(
   const futureLimitMs = await readFutureLimitMs(ports.host);
   const snapshots: VolumeSnapshot[] = [];
   const unreadable: UnreadableRepository[] = [];
+  const withoutPassword = await listRepositoriesWithoutPassword(ports, toSourceDocument(access), listed.value);
+  if (!withoutPassword.ok) return failToRead(withoutPassword.error);
+  const addUnreadable = (stored: Omit<StoredRepository, "encryptedPassword">, cause: AppError): void => {
+    const error = appError("volume-restore", `failed to read repository ${stored.name}`, { cause });
+    const [lastSequence, isOfOtherCluster] = [stored.info?.sequence ?? 0, findOtherCluster(stored) !== undefined];
+    unreadable.push({ node: stored.node.toLowerCase(), error, lastSequence, isOfOtherCluster });
+  };
+  for (const stored of withoutPassword.value)
+    if (includesNode(stored.node.toLowerCase())) addUnreadable(stored, MISSING_PASSWORD_ERROR);
   for (const stored of repositories.filter(hasPassword)) {
     const lastSequence = stored.info?.sequence ?? 0;
     const repository = await openRepositoryByName(ports, access, stored.name);
@@ -120,11 +138,7 @@ export async function readCatalog(
     if (all.ok) {
       const copies = selectCopies(orderSnapshots(all.value, futureLimitMs, lastSequence));
       snapshots.push(...copies.flatMap((copy) => toSnapshot(stored, copy, clusterId) ?? []));
-    } else {
-      const error = appError("volume-restore", `failed to read repository ${stored.name}`, { cause: all.error });
-      const isOfOtherCluster = findOtherCluster(stored) !== undefined;
-      unreadable.push({ node: stored.node.toLowerCase(), error, lastSequence, isOfOtherCluster });
-    }
+    } else addUnreadable(stored, all.error);
   }
   return ok({
     locked,
