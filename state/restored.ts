@@ -81,6 +81,22 @@ export function readClusterDataTimestamps(meta: Pick<KeyValueRepository, "get">)
   return text === undefined ? { sinceMs: Number(inService) } : (JSON.parse(text) as ClusterDataTimestamps);
 }
 
+export interface DataGeneration {
+  /**
+   * The time of this controller's last restore, or just after the one that it overruled, so that all unfenced
+   * controllers agree. It is 0 on any other, also if it has joined a restored cluster.
+   */
+  readonly generation: number;
+  /** The data is stale if another controller has a later generation than this. */
+  readonly dataSinceMs: number;
+}
+
+export function readDataGeneration(meta: Pick<KeyValueRepository, "get">): DataGeneration {
+  const { sinceMs = 0, restore, overruledAtMs } = readClusterDataTimestamps(meta) ?? {};
+  const generation = Math.floor(overruledAtMs === undefined ? (restore?.atMs ?? 0) : overruledAtMs + 1);
+  return { generation, dataSinceMs: Math.max(sinceMs, generation) };
+}
+
 /**
  * Records the time of a restore; call it after `writeRestoreRecord`. Regardless of the clock, the time is later than
  * both the backup and the data that it replaces.

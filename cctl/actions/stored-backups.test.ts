@@ -40,6 +40,14 @@ test("takes the backup of a sender's latest cluster, even if its previous cluste
   expect(select(sent, undefined, "shop")).toMatchObject({ value: { name: theirs.name } });
 });
 
+test("warns if a restored controller of the same name has made an earlier backup", () => {
+  const restored = { ...ours, name: formatBackupFileName("n1", OURS, ours.at, 1, 2000) };
+  const stale = { ...ours, name: formatBackupFileName("n1", OURS, ours.at) };
+  expect(select([restored, stale], OURS)).toMatchObject({
+    value: { warnings: [expect.stringContaining(restored.name)] },
+  });
+});
+
 test("needs no cluster ID if all backups are of one cluster", () => {
   expect(select([ours], undefined)).toMatchObject({ value: { name: ours.name } });
 });

@@ -75,9 +75,15 @@ export function selectNewestBackup(
   const [newest, ...older] = sortBackups(own.filter(({ atMs }) => !isInTheFuture(atMs, listing.nowMs)));
   if (newest === undefined) return refuse("has only backups that are dated in the future by this machine's clock", own);
   const later = older.find(({ atMs }) => isInTheFuture(atMs, newest.atMs));
+  const successor = older.find((each) => each.hostname === newest.hostname && each.generation > newest.generation);
   const warnings = [
     ...describeFutureBackups(own, listing.nowMs),
     ...(later === undefined ? [] : [`${later.file.name} has a later date, but comes earlier in the sequence`]),
+    ...(successor === undefined
+      ? []
+      : [
+          `${newest.file.name} may be from a controller that a restore has replaced; the restored one made ${successor.file.name}`,
+        ]),
   ];
   return ok({ name: newest.file.name, warnings });
 }

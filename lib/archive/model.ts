@@ -54,6 +54,8 @@ export const backupManifestSchema = z.object({
   controllers: z.array(z.object({ name: z.string(), address: optionalText, isSelf: z.boolean() })),
   /** True if the node's etcd had no quorum, so that the data may be older than `at`. */
   withoutQuorum: z.boolean().exactOptional(),
+  /** The time of the controller's first boot, last restore or last unfencing. Absent in the backups of older releases. */
+  dataSinceMs: z.number().exactOptional(),
   /** The names of the cluster's Nodes. Absent if the Kubernetes API did not respond. */
   nodes: z.array(z.string()).exactOptional(),
   /** The Nodes' addresses, which a rehearsal blocks. Also absent in the backups of older releases. */

@@ -26,6 +26,14 @@ test("writes a sequence number that older releases accept, even with the longest
   expect(parseBackupFileName(name)).toMatchObject({ hostname, at: timeOf(1), sequence: Date.UTC(10_000, 0, 1) });
 });
 
+test("writes a generation that older releases accept, and leaves it out only if the name would be too long", () => {
+  const format = (sequence?: number) =>
+    formatBackupFileName("n".repeat(64), SITE_A, timeOf(1), sequence, Date.UTC(2026));
+  expect(format()).toMatch(RELEASED_PATTERN);
+  expect(parseBackupFileName(format())).toMatchObject({ hostname: "n".repeat(64), generation: Date.UTC(2026) });
+  expect(parseBackupFileName(format(Date.UTC(2030)))).toMatchObject({ generation: 0, sequence: Date.UTC(2030) });
+});
+
 test("is not confused by a file with an invalid date", () => {
   expect(nameAfter(["corium-n1-aaaaaaaa-20269999T000000.000Z.tar.age"], 1)).toBe(nameByOlderRelease(1));
 });

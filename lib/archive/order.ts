@@ -31,11 +31,12 @@ const compareNewestFirst = (a: BackupFileName, b: BackupFileName): number => b.s
 export function nameNextBackup(
   existing: readonly ListedBackup[],
   { hostname, clusterId, at }: Pick<BackupFileName, "hostname" | "clusterId" | "at">,
+  generation = 0,
 ): string {
   const highest = parseBackups(existing)
     .filter((each) => each.clusterId === toBackupClusterId(clusterId))
     .reduce((max, { sequence }) => Math.max(max, sequence), 0);
-  return formatBackupFileName(hostname, clusterId, at, Date.parse(at) > highest ? undefined : highest + 1);
+  return formatBackupFileName(hostname, clusterId, at, Date.parse(at) > highest ? undefined : highest + 1, generation);
 }
 
 /**
@@ -56,7 +57,8 @@ export function sortBackups<T extends ListedBackup>(
 
 /**
  * Returns the file names to delete so that `keep` backups of the same node and cluster remain. `verifiedName` is the
- * backup that was just verified. Files from other nodes, clusters or programs are never returned.
+ * backup that was just verified. Files from other nodes, clusters or programs are never returned, nor
+ * those of a restore after `dataSinceMs`, which a successor with the same name has made.
  *
  * An older release numbers its backups by its clock alone, which calls for two precautions. A backup from the future may
  * be much older than its number, so it is not counted. One that was made after a rollback may be much newer than its
@@ -66,12 +68,13 @@ export function findBackupsToPrune(
   files: readonly ListedBackup[],
   verifiedName: string,
   keep: number,
+  dataSinceMs = 0,
 ): readonly string[] {
   const verified = parseBackupFileName(verifiedName);
   if (verified === undefined) return [];
   const earlier = parseBackups(files)
     .filter(({ hostname, clusterId }) => hostname === verified.hostname && clusterId === verified.clusterId)
-    .filter(({ sequence }) => sequence < verified.sequence)
+    .filter(({ sequence, generation }) => sequence < verified.sequence && generation <= dataSinceMs)
     .toSorted(compareNewestFirst);
   const counted = [verified, ...earlier.filter(({ atMs }) => !isInTheFuture(atMs, verified.atMs))];
   const oldestKept = counted[keep - 1];

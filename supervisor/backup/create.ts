@@ -24,6 +24,7 @@ import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { type AppError, appError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import type { RereadablePayload } from "../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
+import { readDataGeneration } from "../../state/restored.ts";
 import type { OperationHandle } from "../../state/runner.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { findBackupFence } from "../node/fence-file.ts";
@@ -122,9 +123,10 @@ export async function planBackup(
     : [createOnDemandBackupDestination(ports, document)];
   const existing = await listEarlierBackups(ports, document, places);
   const at = new Date(host.clock.nowMs()).toISOString();
+  const { generation, dataSinceMs } = readDataGeneration(state.meta);
   return ok({
-    name: nameNextBackup(existing, { hostname: baseline.hostname, clusterId: cluster.id, at }),
-    source: { at, role, cluster, baseline },
+    name: nameNextBackup(existing, { hostname: baseline.hostname, clusterId: cluster.id, at }, generation),
+    source: { at, role, cluster, dataSinceMs, baseline },
     recipients,
     datastore,
     staging: k0sBackupStagingDirectory(datastore, listDocumentMountPoints(document)),
@@ -264,9 +266,10 @@ const CORRUPTION_CODES = ["backup-foreign", "backup-cut", "backup-changed", "bac
 async function storeAndVerify(
   ports: BackupDependencies,
   destination: BackupDestination,
-  { name, keep }: BackupPlan,
+  plan: BackupPlan,
   encrypted: EncryptedFile,
 ): Promise<Result<void, AppError>> {
+  const { name } = plan;
   const put = await destination.put(name, encrypted);
   if (!put.ok) return put;
   const chunks = destination.get(name, encrypted.sizeBytes);
@@ -282,7 +285,7 @@ async function storeAndVerify(
     return fail(verified.error.code, verified.error.message);
   }
   if (await isRetentionPaused(ports)) return ok(undefined);
-  const pruned = await deleteExpiredBackups(destination, name, keep);
+  const pruned = await deleteExpiredBackups(destination, plan);
   return pruned.ok
     ? pruned
     : fail("backup-retention", "the backup succeeded, but deleting older backups failed", { cause: pruned.error });
@@ -290,12 +293,11 @@ async function storeAndVerify(
 
 async function deleteExpiredBackups(
   destination: BackupDestination,
-  verifiedName: string,
-  keep: number,
+  { name: verifiedName, keep, source }: BackupPlan,
 ): Promise<Result<void, AppError>> {
   const listed = await destination.list();
   if (!listed.ok) return listed;
-  for (const name of findBackupsToPrune(listed.value, verifiedName, keep)) {
+  for (const name of findBackupsToPrune(listed.value, verifiedName, keep, source.dataSinceMs)) {
     const removed = await destination.remove(name);
     if (!removed.ok) return removed;
   }

@@ -1,7 +1,7 @@
 /** Stores backups on behalf of other nodes. Each sender can access only its own directory. */
 import { backupTooLargeFailure } from "../../lib/archive/archive.ts";
 import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
-import { parseBackupFileName } from "../../lib/archive/names.ts";
+import { MAX_BACKUP_NAME_LENGTH, parseBackupFileName } from "../../lib/archive/names.ts";
 import type { Document } from "../../config/document.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { SizedStream } from "../../lib/core/byte-stream.ts";
@@ -17,8 +17,6 @@ export const hasBackupStore = (document: Document | undefined): document is Back
 
 /** This prefix ensures that a sender's name never maps to a directory that has another use. */
 const SENDER_DIR_PREFIX = "from-";
-/** This limit fits the longest hostname and leaves room for the temporary name of a partly written file. */
-const MAX_NAME_LENGTH = 128;
 
 export const openReceivedBackupDirectory = (
   ports: BackupDependencies,
@@ -48,10 +46,10 @@ export async function listReceivedBackupDirectories(
 }
 
 export function validateBackupFileName(name: string): Result<void, AppError> {
-  if (name.length <= MAX_NAME_LENGTH && parseBackupFileName(name) !== undefined) return ok(undefined);
+  if (name.length <= MAX_BACKUP_NAME_LENGTH && parseBackupFileName(name) !== undefined) return ok(undefined);
   return fail(
     "backup-name",
-    `invalid backup name: expected corium-HOST-CLUSTER-TIME.tar.age with at most ${MAX_NAME_LENGTH} characters`,
+    `invalid backup name: expected corium-HOST-CLUSTER-TIME.tar.age with at most ${MAX_BACKUP_NAME_LENGTH} characters`,
   );
 }
 

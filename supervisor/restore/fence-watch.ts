@@ -17,6 +17,7 @@ import { type Watcher, createWatcher, type WatcherDependencies } from "../node/w
 
 /** This interval is usually shorter than the time k0s needs from its start to a quorum. */
 const POLL_MS = 5_000;
+const BACKUP_UNIT = "corium-backup.service";
 
 export interface FenceWatchDependencies extends FencingDependencies, Pick<WatcherDependencies, "emit"> {
   readonly document: () => Document | undefined;
@@ -82,7 +83,10 @@ export function createRestoreFenceWatcher(ports: FenceWatchDependencies): FenceW
     },
     async overrule(who) {
       if (k0s === "stopping") return fail("busy", "k0s is still being stopped", { hint: "try again in a minute" });
-      return unfenceController(ports, who).finally(loop.wake);
+      const unfenced = await unfenceController(ports, who).finally(loop.wake);
+      // Until this node has made a backup, the newest ones are those of the restore that was overruled.
+      if (unfenced.ok && document()?.backup !== undefined) await host.systemd.start(BACKUP_UNIT, { noBlock: true });
+      return unfenced;
     },
   };
 }

@@ -11,7 +11,7 @@ import { type Site, enrollMachines } from "./process.ts";
 export async function backUpCluster(
   { cluster, operator }: Pick<Site, "cluster" | "operator">,
   file: Pick<ClusterFile, "backupRecipient">,
-  changes: Partial<BackupMetadata> = {},
+  { generation, ...changes }: Partial<BackupMetadata> & { readonly generation?: number } = {},
 ): Promise<string> {
   file.backupRecipient ??= (await runCctl(operator, ["backup", "key"])).out.trim();
   const controllers = [...cluster.etcd].map(({ name, host }, at) => ({ name, address: host, isSelf: at === 0 }));
@@ -26,7 +26,7 @@ export async function backUpCluster(
   };
   const sealed = await encryptSampleBackup(facts, SAMPLE_BACKUP_CONTENT, [file.backupRecipient]);
   if (!sealed.ok) throw new Error(sealed.error.message);
-  const name = formatBackupFileName(facts.hostname, facts.cluster.id, facts.at);
+  const name = formatBackupFileName(facts.hostname, facts.cluster.id, facts.at, undefined, generation);
   cluster.bucket.set(name, sealed.value.bytes);
   cluster.backedUpNodes = new Map(cluster.nodes);
   return name;

@@ -69,6 +69,17 @@ describe("the backup must be named", () => {
     await expectRefusal(site, RESTORE, "may be ANOTHER SITE", `--backup ${other}`);
   });
 
+  test("if the newest is from a replaced controller, but not if that has joined since the restore", async () => {
+    const site = await createRunningCluster({});
+    const restored = await backUpAt(site, -5, { generation: 2000, dataSinceMs: 2000 });
+    const stale = await backUpAt(site, -3, { dataSinceMs: 1000 });
+    wipeController(site);
+    await expectRefusal(site, RESTORE, "has been replaced", `--backup ${restored}`, `--backup ${stale}`);
+    expect((await site.apply(`${RESTORE} --dry-run --backup ${stale}`)).status).toBe(0);
+    const joined = { hostname: "m1", controllers: [{ name: "m1", isSelf: true }], dataSinceMs: 3000 };
+    await expectRestore(site, RESTORE, await backUpAt(site, -1, joined));
+  });
+
   test("if the one with the highest number is dated in the future", async () => {
     const site = await createRunningCluster({});
     const [older, future] = [await backUpAt(site, -5), await backUpAt(site, 48)];

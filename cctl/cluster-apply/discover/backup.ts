@@ -24,6 +24,7 @@ import {
   refuseToChoose,
 } from "../plan/choose-backup.ts";
 import { findEndpoint } from "../plan/identity.ts";
+import { checkBackupNotSuperseded } from "../plan/superseded-backup.ts";
 import type { ApplySession } from "../session.ts";
 import type { ReadSecret } from "../../actions/secrets.ts";
 import { type ReadableBackup, listStoredBackups } from "./stored-backups.ts";
@@ -57,17 +58,23 @@ function identifyCluster({ cluster, record }: ApplySession, { machines }: Search
   };
 }
 
+/** An interrupted run goes on with its backup, even if a newer one has appeared. */
+const findBackupName = ({ request }: ApplySession, { founder }: Search): string | undefined =>
+  request.restore?.backup ?? founder.status.restore?.backup;
+
 export async function findNewestGoodBackup(session: ApplySession, search: Search): Promise<Known<CheckedBackup>> {
   const choice = await listCandidates(session, search);
   if (!choice.ok) return choice;
   const damaged: AppError[] = [];
   let locked: Candidate | undefined;
+  let rivals = findBackupName(session, search) === undefined ? choice.value.listed : [];
   for (const candidate of choice.value.candidates) {
     session.report(search.founder.label, `verifying ${candidate.name}`);
     const checked = await verifyBackup(session, candidate, search.founder.client);
     if (!checked.ok && !isDamaged(checked.error)) return checked;
     if (!checked.ok) {
       damaged.push(checked.error);
+      rivals = rivals.filter(({ name, place }) => name !== candidate.name || place !== candidate.place);
       if (checked.error.code === "backup-key") locked ??= candidate;
       continue;
     }
@@ -78,6 +85,8 @@ export async function findNewestGoodBackup(session: ApplySession, search: Search
         [candidate, `made at ${checked.value.manifest.at}, the newest that your key opens`],
       ]);
     }
+    const current = checkBackupNotSuperseded(checked.value, rivals);
+    if (!current.ok) return current;
     const { clusterId } = identifyCluster(session, search);
     const warnings = [
       ...damaged.map((error) => `passed over: ${formatErrorOnOneLine(error)}`),
@@ -100,8 +109,7 @@ async function listCandidates(
   search: Search,
 ): Promise<Known<BackupChoice<Candidate> & { readonly listed: readonly StoredBackup[] }>> {
   const { context, request } = session;
-  // An interrupted run goes on with its backup, even if a newer one has appeared.
-  const named = request.restore?.backup ?? search.founder.status.restore?.backup;
+  const named = findBackupName(session, search);
   const file = request.restore?.backup === undefined ? ok(null) : await context.files.stat(request.restore.backup);
   if (!file.ok) return file;
   if (named !== undefined && file.value !== null) {

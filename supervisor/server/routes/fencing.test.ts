@@ -155,6 +155,13 @@ describe("a stale controller", () => {
     expect(stale.host.unitTable.get(UNIT)?.activeState).toBe("active");
   });
 
+  test("makes a backup at once when it is unfenced", async () => {
+    const stale = await createNetwork().machine(2, { text: `${CONTROLLER}backup: { enabled: true }\n` });
+    stale.host.put(fenceFilePath(paths), "");
+    await stale.watch.overrule("ann");
+    expect(stale.host.calls.filter((call) => call.includes("corium-backup.service"))).toHaveLength(1);
+  });
+
   test("that is a single node contacts no peers, but is fenced by the restored one", async () => {
     const { machine, restoredOn } = createNetwork();
     const stale = await machine(1, { text: "role: single\n" });
