@@ -24,7 +24,19 @@ import {
 } from "../support/restoring.ts";
 import { type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { SAMPLE_BACKUP_CONTENT, SAMPLE_BACKUP_FACTS, encryptSampleBackup } from "../support/sample-backup.ts";
-import { CLUSTER_ID, DATABASE, DISK, NAMED, NEVER_COPIED, OPERATOR, PHOTOS, ROOT, UPLOADS, shell } from "./depot.ts";
+import {
+  CLUSTER_ID,
+  DATABASE,
+  DESTINATION,
+  DISK,
+  NAMED,
+  NEVER_COPIED,
+  OPERATOR,
+  PHOTOS,
+  ROOT,
+  UPLOADS,
+  shell,
+} from "./depot.ts";
 
 const FINGERPRINT = `SHA256:${"A".repeat(43)}`;
 export const MOUNT_TABLE = `1 0 8:1 / / rw - ext4 /dev/sda1 rw\n2 1 8:2 /var ${ROOT} rw - ext4 /dev/sda2 rw\n`;
@@ -83,7 +95,9 @@ export interface Faults {
 /** No time passes, so nothing times out on a slow machine. */
 const stoppedClock = { ...real.clock, monotonicMs: () => 0, sleep: () => Bun.sleep(10) };
 
-export async function createBlankMachine() {
+export async function createBlankMachine({ keepsRecords = false } = {}) {
+  // All tests share the destination, where a restore leaves its records.
+  if (!keepsRecords) await shell(`rm -f ${DESTINATION}/takeover-* ${DESTINATION}/rollback-*`);
   rmSync(DISK, { recursive: true, force: true });
   mkdirSync(DISK);
   const machine = createFirstBootMachine(undefined, { "/proc/self/mountinfo": MOUNT_TABLE });

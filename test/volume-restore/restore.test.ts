@@ -75,7 +75,7 @@ const DAMAGE_NEWEST_COPY = `find ${repositoryPath("n2")}/data -type f -exec dd i
 describe("a blank machine", () => {
   test("gets each newest good copy of its predecessors before k0s is installed, as the dry run says", async () => {
     const machine = await createBlankMachine();
-    const listDestination = () => shell(`find ${DESTINATION} -printf '%p %T@\\n'`);
+    const listDestination = () => shell(`find ${DESTINATION} -mindepth 1 -printf '%p %T@\\n' | sort`);
     const before = await listDestination();
     const plan = await expectCctl(machine, `${RESTORE} --dry-run`);
     expect(plan.replaceAll(/snapshot \w+/g, "snapshot ID")).toContain(`  volume data:
@@ -88,10 +88,12 @@ describe("a blank machine", () => {
 `);
     expect(plan).not.toMatch(/too old|files in volumes/);
     expect([readdirSync(DISK), machine.state.meta.get("volume-restore")]).toEqual([[], undefined]);
+    expect(await listDestination()).toBe(before);
 
     const output = await expectCctl(machine, RESTORE);
     expect(output).toMatch(/^shop\/db: restored from the copy of 2026-01-02/m);
     await expectAllRestored(machine);
+    await shell(`rm ${DESTINATION}/takeover-*.json`);
     expect(await listDestination()).toBe(before);
     const { fake, state, seen } = machine;
     const traces = [output, seen.argv, state.meta.get("volume-restore"), fake.paths().map((path) => fake.text(path))];
@@ -264,6 +266,17 @@ describe("a node in service", () => {
     await expectCctl(node, `${command} --yes`);
     await expectCctl(node, `volume restore n3 ${NAMED} --yes`);
     await expectAllRestored(node, TREES.oldDatabase);
+
+    const [discarded, restored] = snapshots.map(({ id }) => id.slice(0, 8));
+    const sides = new RegExp(`conflicts:[^]*--prefer shop/db=${restored}[^]*DISCARDED.*--prefer shop/db=${discarded}`);
+    expect(await expectCctl(node, RESTORE_CLAIM, 1)).toMatch(sides);
+    expect(await expectCctl(node, `${RESTORE_CLAIM} --dry-run --prefer ${discarded}`)).toContain(
+      `snapshot ${discarded}`,
+    );
+    const next = await createBlankMachine({ keepsRecords: true });
+    expect(await expectCctl(next, RESTORE, 1)).toMatch(sides);
+    await expectCctl(next, `${RESTORE} --prefer shop/db=${restored}`);
+    await expectAllRestored(next, TREES.oldDatabase);
   });
 
   test("refuses under a pod, also one that starts during the download, and if it cannot tell", async () => {
