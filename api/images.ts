@@ -27,6 +27,8 @@ export interface ImagesAnswer {
    * are all `amd64` and accept only uncompressed bundles.
    */
   readonly architecture?: string;
+  /** Present if a document finds a bundle by its hash alone. An older node also needs the same name. */
+  readonly findsByHash?: true;
 }
 
 export interface OfferImagesBody {

@@ -201,6 +201,19 @@ test.each([
   },
 );
 
+test("finds a bundle by its hash, whether it waits or is in place under another name", async () => {
+  const inPlace = imageBundlePath(K0S_IMAGES_DIR, { ...k0s, name: "k0s-airgap" });
+  const waiting = imageBundlePath(PENDING_IMAGES_DIRECTORY, { ...shop, name: "shop-1-4" });
+  const { change, filesIn } = createMachine({ files: { [inPlace]: k0s.content, [waiting]: shop.content } });
+  expect(await change([k0s, shop].map(({ name, sha256 }) => ({ name, sha256 })))).toBe("done");
+  expect([filesIn(K0S_IMAGES_DIR), filesIn(PENDING_IMAGES_DIRECTORY)]).toEqual([[inPlace, shop.path], []]);
+});
+
+test("names all bundles that have not been uploaded", async () => {
+  const error = await createMachine().change([k0s, shop].map(({ name, sha256 }) => ({ name, sha256 })));
+  expect(error).toMatch(new RegExp(`k0s, with sha256 ${k0s.sha256}\\s+shop, with sha256 ${shop.sha256}`));
+});
+
 test.each([[SEEDED], [SERVED]])("refuses a bundle if there is no space for its unpacked images", async (bundle) => {
   const { change, filesIn } = createMachine({ freeBytes: () => 256 * 1024 * 1024 + 500 });
   expect(await change([bundle])).toContain("including its unpacked images");

@@ -7,7 +7,7 @@ import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import { type BootFacts, PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { ok, type Result } from "../../lib/core/result.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
 import { downloadByteRange, DOWNLOAD_IDLE_TIMEOUT_MS } from "../machine/download-range.ts";
 import { readOutboundSettings } from "../outbound/read.ts";
 import { withMountedSeedFile } from "../seed/read.ts";
@@ -20,8 +20,9 @@ import {
 } from "../../lib/images/bundle.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { installImageBundle, moveImageBundleToImportLast } from "./order.ts";
+import { listMissingUploadedBundles, missingBundlesError } from "./push.ts";
 import { parseImageBundleList } from "../../render/images.ts";
-import { copyImageBundle, prepareImageBundleDirectory, removeImageBundles, readFileSizeBytes } from "./store.ts";
+import { copyImageBundle, findImageBundle, prepareImageBundleDirectory, removeImageBundles } from "./store.ts";
 import { decompressImageBundleFile, verifyAndSyncOrDeleteImageBundle } from "./verify.ts";
 
 const SEED_MOUNT = "/run/corium/seed/images";
@@ -54,7 +55,7 @@ export const imageBundleChangeHooks: FileChangeHooks = {
     const preferred = await preferReaddedBundles(host, before, wanted);
     if (!preferred.ok) return preferred;
     return removeImageBundles(host, PENDING_IMAGES_DIRECTORY, (bundle) =>
-      wanted.some((each) => isSameImageBundle(each, bundle)),
+      wanted.some(({ sha256 }) => sha256 === bundle.sha256),
     );
   },
 };
@@ -67,8 +68,11 @@ async function preferReaddedBundles(
 ): Promise<Result<void, AppError>> {
   const without = (all: readonly ImageBundle[], others: readonly ImageBundle[]): readonly ImageBundle[] =>
     all.filter((bundle) => !others.some((other) => isSameImageBundle(other, bundle)));
-  for (const bundle of without(wanted, before)) {
-    const preferred = await moveImageBundleToImportLast(host, bundle, without(before, wanted));
+  const findFiles = (bundles: readonly ImageBundle[]): Promise<readonly ImageBundle[]> =>
+    Promise.all(bundles.map(async (bundle) => (await findImageBundle(host, K0S_IMAGES_DIR, bundle)) ?? bundle));
+  const [earlier, next] = [await findFiles(before), await findFiles(wanted)];
+  for (const bundle of without(next, earlier)) {
+    const preferred = await moveImageBundleToImportLast(host, bundle, without(earlier, next));
     if (!preferred.ok) return preferred;
   }
   return ok(undefined);
@@ -80,12 +84,16 @@ async function installAllBundles(
   warn: (message: string) => void,
   serverWaitMs: number,
 ): Promise<Result<void, AppError>> {
+  const missing = await listMissingUploadedBundles(host, { images: [...wanted] });
+  if (missing.length > 0) {
+    const { hint = "", ...cause } = missingBundlesError(missing);
+    return fail("images", "images: failed to get the image bundles", { cause, hint });
+  }
   const fetched = new Map<DeclaredImageBundle, string>();
   for (const bundle of wanted) {
-    if ((await readFileSizeBytes(host, imageBundlePath(K0S_IMAGES_DIR, bundle))) !== undefined) continue;
+    if ((await findImageBundle(host, K0S_IMAGES_DIR, bundle)) !== undefined) continue;
     const path = imageBundlePath(INCOMING_IMAGES_DIRECTORY, bundle, "fetch");
-    const isAlreadyAccepted =
-      (await readFileSizeBytes(host, imageBundlePath(PENDING_IMAGES_DIRECTORY, bundle))) !== undefined;
+    const isAlreadyAccepted = (await findImageBundle(host, PENDING_IMAGES_DIRECTORY, bundle)) !== undefined;
     const onWait = (): void =>
       warn(`waiting up to ${serverWaitMs / 60_000} min for the server of image bundle ${bundle.name}`);
     const result = await pollUntil(
@@ -115,17 +123,14 @@ export const imageBundleUnavailableError = ({ name }: DeclaredImageBundle, { hin
   fail("images", `images: failed to get image bundle ${name}`, { cause, ...(hint !== undefined && { hint }) });
 
 async function fetchBundle(host: Host, bundle: DeclaredImageBundle, path: string): Promise<Result<void, AppError>> {
-  const waiting = imageBundlePath(PENDING_IMAGES_DIRECTORY, bundle);
-  const waitingBytes = await readFileSizeBytes(host, waiting);
-  if (waitingBytes !== undefined) return copyImageBundle(host, waiting, path, waitingBytes);
+  const waiting = await findImageBundle(host, PENDING_IMAGES_DIRECTORY, bundle);
+  if (waiting !== undefined) return copyImageBundle(host, waiting.path, path, waiting.sizeBytes);
   if (bundle.url !== undefined) return download(host, bundle.url, path);
   if (bundle.seed !== undefined)
     return withSeedImageBundleFile(host, bundle.seed, (from, sizeBytes) =>
       copyImageBundle(host, from, path, sizeBytes),
     );
-  return fail("not-pushed", "the bundle has no seed or url, and no bundle with this name and SHA-256 was pushed", {
-    hint: `cctl images push NODE FILE --name ${bundle.name}`,
-  });
+  return err(missingBundlesError([bundle]));
 }
 
 /**

@@ -3,9 +3,8 @@
  * bundle is pushed in between.
  */
 import type { PushAnswer } from "../../api/images.ts";
-import type { Document } from "../../config/document.ts";
 import { K0S_IMAGES_DIR, INCOMING_IMAGES_DIRECTORY } from "../../k0s/paths.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -16,7 +15,7 @@ import {
   listImageBundlesToUpload,
 } from "../../lib/images/bundle.ts";
 import { installImageBundle, moveImageBundleToImportLast } from "./order.ts";
-import { prepareImageBundleDirectory, removeImageBundles, readFileSizeBytes } from "./store.ts";
+import { findImageBundle, prepareImageBundleDirectory, removeImageBundles, readFileSizeBytes } from "./store.ts";
 import { decompressImageBundleFile, verifyAndSyncOrDeleteImageBundle } from "./verify.ts";
 
 export interface ImageBundlePush extends ImageBundle {
@@ -93,13 +92,23 @@ export async function writeImageBundleChunk(
   );
 }
 
-/** Lists the document's bundles that must be uploaded, and that have not arrived yet. */
-export async function listMissingUploadedBundles(host: Host, document: Document): Promise<readonly ImageBundle[]> {
+/** Lists the document's bundles that must be uploaded, and that have not arrived yet under any name. */
+export async function listMissingUploadedBundles(
+  host: Host,
+  document: Parameters<typeof listImageBundlesToUpload>[0],
+): Promise<readonly ImageBundle[]> {
   const missing: ImageBundle[] = [];
   for (const bundle of listImageBundlesToUpload(document)) {
-    const paths = [K0S_IMAGES_DIR, PENDING_IMAGES_DIRECTORY].map((directory) => imageBundlePath(directory, bundle));
-    const sizes = await Promise.all(paths.map((path) => readFileSizeBytes(host, path)));
-    if (sizes.every((sizeBytes) => sizeBytes === undefined)) missing.push(bundle);
+    const found =
+      (await findImageBundle(host, K0S_IMAGES_DIR, bundle)) ??
+      (await findImageBundle(host, PENDING_IMAGES_DIRECTORY, bundle));
+    if (found === undefined) missing.push(bundle);
   }
   return missing;
 }
+
+export const missingBundlesError = (missing: readonly ImageBundle[]): AppError =>
+  appError("not-pushed", "these image bundles have no seed or url, and have not been uploaded", {
+    details: missing.map(({ name, sha256 }) => `${name}, with sha256 ${sha256}`),
+    hint: `for each: cctl images push NODE FILE --name ${missing.length === 1 ? missing[0]?.name : "NAME"}`,
+  });

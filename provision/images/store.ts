@@ -40,6 +40,17 @@ export async function listImageBundles(
   return ok(found);
 }
 
+/** Finds a complete bundle by its hash. One that also has the wanted name comes first. */
+export async function findImageBundle(
+  host: Host,
+  directory: string,
+  { name, sha256 }: ImageBundle,
+): Promise<StoredImageBundle | undefined> {
+  const listed = await listImageBundles(host, directory);
+  const found = (listed.ok ? listed.value : []).filter((each) => each.ending === "tar" && each.sha256 === sha256);
+  return found.find((each) => each.name === name) ?? found[0];
+}
+
 /** Returns a file's size, or undefined if the file does not exist. */
 export async function readFileSizeBytes({ files }: Pick<Host, "files">, path: string): Promise<number | undefined> {
   const stat = await files.stat(path);

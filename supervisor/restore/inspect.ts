@@ -48,7 +48,7 @@ import { inspectRehearsal, requireSpareMachine } from "./rehearsal-inspect.ts";
 import { toRehearsal } from "./rehearsal-plan.ts";
 import { readPredecessorNames } from "../../state/volume-restore.ts";
 import { selectRestoreScope } from "../../api/restore-scope.ts";
-import { listMissingUploadedBundles } from "../../provision/images/push.ts";
+import { listMissingUploadedBundles, missingBundlesError } from "../../provision/images/push.ts";
 import type { K0sConsent } from "../../lib/bundle/k0s-change.ts";
 import type { RestorePreferences } from "../../api/restore-conflict.ts";
 import { previewDatastore } from "./datastore/preview.ts";
@@ -255,11 +255,10 @@ async function inspectBeforeFirstBoot(
       isOldClusterSeen ? `power off the remaining nodes of the old cluster, or ${hint}` : hint,
     );
   }
-  const [missing] = await listMissingUploadedBundles(ports.host, document);
-  if (missing !== undefined && ports.state.meta.get("awaits-images") === undefined) {
-    return fail("not-pushed", `image bundle ${missing.name} has not been uploaded, and backups include no bundles`, {
-      hint: `cctl images push NODE FILE --name ${missing.name}`,
-    });
+  const missing = await listMissingUploadedBundles(ports.host, document);
+  if (missing.length > 0 && ports.state.meta.get("awaits-images") === undefined) {
+    const error = missingBundlesError(missing);
+    return err({ ...error, message: `backups include no bundles; ${error.message}` });
   }
   const { machineId } = await readHostnameAndOsInfo(ports.host);
   const former = await listStaleControllers(ports.host, manifest, { machineId, addresses: plan.addresses });

@@ -120,3 +120,14 @@ test("the plan warns about a bundle that gives a pod no image, and the machine s
   }
   expect(await listBundles(K0S_IMAGES_DIR)).toContain("running");
 });
+
+test("a bundle that was pushed under another name needs no file, and cannot be removed while the document has it", async () => {
+  expect((await apply([])).status).toBe(0);
+  writeFileSync(join(directory, "shop-1.4.tar"), shop.content);
+  const { address } = site.node("w1");
+  site.operator.put(join(directory, "shop-1.4.tar"), shop.content);
+  expect((await site.cctl(`images push ${address} ${directory}/shop-1.4.tar`)).status).toBe(0);
+  const { status, all } = await apply([shop]);
+  expect([status, await listBundles(K0S_IMAGES_DIR)], all).toEqual([0, ["shop-1-4"]]);
+  expect((await site.cctl(`images remove ${address} shop-1-4 --yes`)).err).toContain("still references");
+});

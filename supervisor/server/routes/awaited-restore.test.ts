@@ -203,8 +203,16 @@ describe("an image bundle that has not been uploaded", () => {
     expect(waitedFor).toBe("waiting for the upload of these image bundles: shop");
   });
 
-  test("is refused by the plan of a restore", async () => {
-    const { api, plain } = await createAwaitingMachine(document);
-    expect((await uploadAndRestoreBackup(api, plain, { isDry: true })).json).toMatchObject({ reason: "not-pushed" });
+  test("is named by the plan of a restore with all the others, until it is uploaded under any name", async () => {
+    const bundles = [bundle, sampleImageBundle("till")];
+    const images = JSON.stringify(bundles.map(({ name, sha256 }) => ({ name, sha256 })));
+    const { api, host, plain } = await createAwaitingMachine(`${SINGLE}images: ${images}\n`);
+    expect((await uploadAndRestoreBackup(api, plain, { isDry: true })).json).toMatchObject({
+      reason: "not-pushed",
+      error: expect.stringMatching(/shop, with sha256[^]*till, with sha256/),
+    });
+    for (const { sha256, content } of bundles)
+      host.put(imageBundlePath(PENDING_IMAGES_DIRECTORY, { name: "other", sha256 }), content);
+    expect((await uploadAndRestoreBackup(api, plain, { isDry: true })).status).toBe(200);
   });
 });

@@ -16,7 +16,7 @@ import {
   type ImageBundlePush,
   writeImageBundleChunk,
 } from "../../../provision/images/push.ts";
-import { listImageBundles } from "../../../provision/images/store.ts";
+import { findImageBundle, listImageBundles } from "../../../provision/images/store.ts";
 import { readNodeArchitecture } from "../../../provision/images/verify.ts";
 import { streamBodyToWriter } from "../body.ts";
 import { readRunningDocument } from "../controller.ts";
@@ -189,10 +189,16 @@ const bundleListResponse = async (
   jsonResponse(200, {
     bundles: found.map(({ name, sha256, sizeBytes, state, isNamed }) => ({ name, sha256, sizeBytes, state, isNamed })),
     architecture: await readNodeArchitecture(host),
+    findsByHash: true,
   } satisfies ImagesAnswer);
 
 async function findBundles(services: ApiServices): Promise<Result<readonly StoredBundle[], AppError>> {
-  const named = listImageBundlesToImport(readRunningDocument(services) ?? {});
+  // The document's bundle may be stored under another name.
+  const named = await Promise.all(
+    listImageBundlesToImport(readRunningDocument(services) ?? {}).map(
+      async (bundle) => (await findImageBundle(services.host, K0S_IMAGES_DIR, bundle)) ?? bundle,
+    ),
+  );
   const found: StoredBundle[] = [];
   for (const directory of [K0S_IMAGES_DIR, PENDING_IMAGES_DIRECTORY, INCOMING_IMAGES_DIRECTORY]) {
     const stored = await listImageBundles(services.host, directory);
