@@ -45,7 +45,7 @@ export function formatRestore(plan: ClusterPlan): readonly string[] {
 function listRestoreWarnings(plan: ClusterPlan, restore: PlannedRestore): readonly string[] {
   const { cluster, request, machines } = plan;
   const { backup, preview } = restore;
-  const { withoutQuorum, hostname, nodes, volumes, predecessors } = backup.manifest;
+  const { withoutQuorum, hostname, nodes, predecessors } = backup.manifest;
   const listed = new Set(cluster.machines.map(({ name }) => name.toLowerCase()));
   const absent = listBackedUpWorkers(restore).filter(
     (name) => request.skip.has(name) || !(listed.has(name) || request.remove.has(name)),
@@ -53,9 +53,6 @@ function listRestoreWarnings(plan: ClusterPlan, restore: PlannedRestore): readon
   const newer = machines.filter(
     ({ status, machine }) => status.bootstrapped && nodes !== undefined && !isNamedIn(new Set(nodes), machine),
   );
-  const stranded = [
-    ...new Set(volumes?.flatMap(({ node }) => (listed.has(node) || node === hostname.toLowerCase() ? [] : node))),
-  ];
   const founder = machines.find(({ label }) => label === plan.founder);
   const hasCopies = machines.some(({ document }) => document.backup?.volumes !== undefined);
   const when = (condition: boolean, line: string): readonly string[] => (condition ? [line] : []);
@@ -75,10 +72,7 @@ function listRestoreWarnings(plan: ClusterPlan, restore: PlannedRestore): readon
       !hasCopies && predecessors === undefined && machines.some(({ document }) => document.volumes !== undefined),
       "the file has no backup.volumes, so pods whose volumes were on lost machines cannot start",
     ),
-    ...when(
-      stranded.length > 0,
-      `the volumes of ${stranded.join(", ")} are not restored, because the file has no machine of that name`,
-    ),
+    ...warnOfUnlistedVolumes(cluster, backup),
     ...absent.map(
       (name) =>
         `the workload is incomplete until ${name} is back; if it is gone for good, leave it out of the file and pass --remove ${name}`,
@@ -114,6 +108,15 @@ export const describeRestoredState = ({ backup, preview }: PlannedRestore): stri
   preview.ok && isDiskDatastoreChosen(preview.value.conflicts)
     ? "from the datastore on its data disk"
     : `to its state at ${backup.manifest.at}`;
+
+export function warnOfUnlistedVolumes(
+  { machines }: ClusterPlan["cluster"],
+  { manifest: { hostname, volumes } }: PlannedRestore["backup"],
+): readonly string[] {
+  const listed = new Set([hostname, ...machines.map(({ name }) => name)].map((name) => name.toLowerCase()));
+  const nodes = [...new Set(volumes?.flatMap(({ node }) => (listed.has(node) ? [] : node)))].join(", ");
+  return nodes === "" ? [] : [`the volumes of ${nodes} are not restored, because the file has no machine of that name`];
+}
 
 /** A second run of a finished restore must not look like another restore. */
 export function describeEarlierRestore({ request, machines }: ClusterPlan, changes: ChangeRecord): readonly string[] {

@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { NEEDS_POSTGRES } from "../runner/needs.ts";
 import type { SeaweedFs } from "../s3/seaweedfs.ts";
 import { startRelay } from "../support/relay.ts";
+import { readClaimReplies } from "./cluster-file/life-cycle.ts";
 import { runCctlOnTerminal, runCctlOrThrow } from "./cluster-file/run.ts";
 import { CLUSTER_APPLY, CLUSTER_FILE, KUBECONFIG_FILE, SITE_CONTROLLERS, SITE_WORKERS } from "./cluster-file/site.ts";
 import { describeRealLifeNeeding } from "./cluster-life/describe-life.ts";
@@ -21,6 +22,7 @@ import {
   expectRowsKept,
   POSTGRES_BUNDLE,
   preparePostgresBundle,
+  queryDatabase,
   readCommittedRows,
   renderPostgresManifest,
 } from "./dead-site/postgres.ts";
@@ -38,7 +40,15 @@ const getDatabase = (site: LifeSite, node: string) => ({
 });
 const listNames = (site: LifeSite): readonly string[] => site.file.machines.map(({ name }) => name);
 
-async function openSite(site: LifeSite, uploadBytesPerSecond?: number): Promise<void> {
+interface SiteOptions {
+  readonly uploadBytesPerSecond?: number;
+  readonly isTiedToNode?: boolean;
+}
+
+async function openSite(
+  site: LifeSite,
+  { uploadBytesPerSecond, isTiedToNode = true }: SiteOptions = {},
+): Promise<void> {
   const { lab, file } = site;
   [bucket] = await Promise.all([startBucket(), site.bootAndClaim(file.machines)]);
   const link = await startRelay(
@@ -49,7 +59,10 @@ async function openSite(site: LifeSite, uploadBytesPerSecond?: number): Promise<
   lab.onClose(() => Promise.all([link.close(), bucket.stop()]));
   const images = [preparePostgresBundle(lab.operator)];
   const backup = await prepareBackupBlock(lab.operator, (link.address() as AddressInfo).port);
-  const files = listNames(site).map((name) => ({ name: `${name}.yaml`, content: renderPostgresManifest(name) }));
+  const files = listNames(site).map((name) => ({
+    name: `${name}.yaml`,
+    content: renderPostgresManifest(name, { isTiedToNode }),
+  }));
   file.blocks = {
     all: { ...file.blocks.all, volumes: {}, images, backup },
     controllers: { ...file.blocks.controllers, manifests: [{ name: "shop", files }] },
@@ -109,7 +122,7 @@ async function restoreStepByStep(site: LifeSite): Promise<void> {
 describeSite("a single node behind a slow link", (step) => {
   step("runs PostgreSQL after one command", async (site) => {
     site.file.machines = [{ name: "s1", number: 11, role: "single" }];
-    await openSite(site, SLOW_LINK_BYTES_PER_SECOND);
+    await openSite(site, { uploadBytesPerSecond: SLOW_LINK_BYTES_PER_SECOND });
   });
   step("comes back with one command", (site) => expectSiteRestored(site, () => restoreWithOneCommand(site)));
   step("comes back step by step", (site) => expectSiteRestored(site, () => restoreStepByStep(site)));
@@ -127,6 +140,49 @@ describeSite("a single node behind a slow link", (step) => {
       },
     ),
   );
+});
+
+describeSite("a site that has rehearsed its restore", (step) => {
+  const SPARE = { number: 31, address: "10.0.2.31" };
+  const backUp = (site: LifeSite) => runCctlOrThrow(site.lab.operator, ["backup", "run", "-f", CLUSTER_FILE]);
+  const getSpareDatabase = (site: LifeSite) => ({ ...getDatabase(site, "s1"), controller: site.node("spare") });
+
+  step("rehearses on an unclaimed spare with one command", async (site) => {
+    site.file.machines = [{ name: "s1", number: 11, role: "single" }];
+    await openSite(site, { isTiedToNode: false });
+    const rows = await readCommittedRows(getDatabase(site, "s1"));
+    await backUp(site);
+    const claim = await readClaimReplies(await site.boot("spare", SPARE.number));
+    const { exitCode, output, unused } = await runCctlOnTerminal(
+      site.lab.operator,
+      ["cluster", "apply", "-f", CLUSTER_FILE, "--restore", "--rehearse", SPARE.address],
+      [...claim, { prompt: /Rehearse restoring cluster demo .*\[y\/N\]/, keys: "y\n" }],
+    );
+    expect([exitCode, unused, output]).toEqual([0, [], expect.stringContaining("rehearsal passed")]);
+    await expectRowsKept(getSpareDatabase(site), rows);
+  });
+
+  step("comes back on that spare with the rows of its last backup", async (site) => {
+    const { operator } = site.lab;
+    // The rehearsal's database has written rows of its own under the same numbers, which must not come back.
+    const rehearsed = await readCommittedRows(getSpareDatabase(site));
+    await runCctlOrThrow(operator, [
+      "reset",
+      SPARE.address,
+      "--destroy-cluster",
+      "--keep-claim",
+      "--confirm",
+      "rehearsal",
+    ]);
+    const original = getDatabase(site, "s1");
+    await queryDatabase(original, `SELECT max(id) FROM orders HAVING max(id) > ${rehearsed.last}`);
+    const rows = await readCommittedRows(original);
+    await backUp(site);
+    await site.lab.destroy(site.node("s1"));
+    site.edit("s1", { number: SPARE.number });
+    await site.apply("--restore", "--powered-off", "s1");
+    await expectRowsKept(getSpareDatabase(site), rows);
+  });
 });
 
 describeSite("three controllers and a worker", (step) => {

@@ -21,11 +21,12 @@ import { runOnLaptop } from "./harness/laptop.ts";
 import { powerOnBlankMachine } from "./harness/netboot-server.ts";
 
 const MAC = "52:54:00:00:00:11";
+const SPARE_MAC = "52:54:00:00:00:31";
 const S3_PORT = 9000;
 
 const [image, lan, bucket] = await Promise.all([getTestImage(), createTestLan(), startBucket()]);
 const home = lan.directory;
-await lan.startRouter({ [MAC]: "192.0.2.11" });
+await lan.startRouter({ [MAC]: "192.0.2.11", [SPARE_MAC]: "192.0.2.31" });
 // The bucket is on the host's loopback interface, and only a Unix socket leads there from the LAN.
 const socket = { path: join(home, "s3.sock") };
 const hostRelay = await startRelay(socket, { host: "127.0.0.1", port: bucket.httpPort });
@@ -50,7 +51,8 @@ const cctl = (...args: readonly string[]) => runOnLaptop(lan, "netboot-restore",
 async function bootAndApply(name: string, ...flags: readonly string[]) {
   const netboot = ["--netboot", image.pxe, "--interface", "eth0", "--acknowledge-pcr7"];
   const applying = cctl("cluster", "apply", "-f", "cluster.yaml", ...netboot, "--yes", ...flags);
-  vm = await powerOnBlankMachine(lan, { name, firmware: "ovmf", tpm: join(home, name), mac: MAC });
+  const mac = flags.includes(SPARE_MAC) ? SPARE_MAC : MAC;
+  vm = await powerOnBlankMachine(lan, { name, firmware: "ovmf", tpm: join(home, name), mac });
   return { machine: vm, applying };
 }
 
@@ -84,6 +86,16 @@ machines:
   await run(machine, "mkdir -p /srv/mill && echo 42 >/srv/mill/orders");
   await run(machine, "echo '{ apiVersion: v1, kind: Namespace, metadata: { name: mill } }' | k0s kubectl apply -f -");
   expect(await cctl("backup", "run", "-f", "cluster.yaml")).toMatchObject({ exitCode: 0 });
+  await machine.stop();
+});
+
+step("one command installs a spare over the network, and rehearses the restore on it", async () => {
+  const { machine, applying } = await bootAndApply("netboot-restore-spare", "--restore", "--rehearse", SPARE_MAC);
+  const { exitCode, output } = await applying;
+  expect([exitCode, output]).toEqual([0, expect.stringMatching(/installs Corium and reboots[^]*rehearsal passed/)]);
+  expect(await run(machine, "cat /srv/mill/orders; findmnt -no SOURCE -T /srv/mill")).toMatch(
+    /^42\s+\/dev\/mapper\/corium-data/,
+  );
   await machine.stop();
 });
 

@@ -62,7 +62,7 @@ async function addBackup(at: string, more = ""): Promise<void> {
   const k0s = packK0sArchive({ "etcd-snapshot.db": at, "pki/ca.crt": "the cluster's CA\n", "pki/ca.key": "its key" });
   const content = { k0s, database: serializeTestDatabase(), document: `role: controller+worker\n${more}` };
   const sealed = await encryptSampleBackup(
-    { ...SAMPLE_BACKUP_FACTS, ...facts },
+    { ...SAMPLE_BACKUP_FACTS, ...facts, volumes: [{ node: "w2", path: "/var/lib/volumes/pvc-1_shop_db" }] },
     { ...SAMPLE_BACKUP_CONTENT, ...content },
     [recipient],
   );
@@ -163,6 +163,7 @@ test("rehearses the newest backup with the files of all machines, and leaves the
   const { status, all } = await rehearse(spare.address);
   expect(status, all).toBe(0);
   expect(all).toMatch(/the original's addresses: 192\.0\.2\.11, 10\.0\.0\.50\n[^]*rehearsal passed/);
+  expect(all).toContain("in a real restore, the volumes of w2 are not restored");
   expect([readRehearsedAt(spare), spare.contacted, readFiles()]).toEqual([NEWEST, [], before]);
   expect(site.documentOf("spare")).toMatchObject({
     cluster: { name: "shop-rehearsal" },

@@ -26,6 +26,7 @@ import { openSecretReader, withBackedUpSecrets } from "../discover/secrets.ts";
 import { selectDestinationSecrets } from "../discover/stored-backups.ts";
 import { type CheckedBackup, type InspectedMachine, type RenderedMachine, problemFromError } from "../model.ts";
 import { lintBackupName } from "../plan/restore.ts";
+import { warnOfUnlistedVolumes } from "../restore-output.ts";
 import type { ApplySession } from "../session.ts";
 import { type SpareInstallation, isOriginalEncrypted, planInstallation } from "./install.ts";
 import { checkBundles, checkSecrets, renderFounder, standInFor } from "./safe.ts";
@@ -108,7 +109,7 @@ export async function discoverRehearsal(
     volumes,
     conflicts,
     warnings: [
-      ...(backup === undefined ? [] : [...backup.warnings, ...warnOfNotRunning(backup.manifest.notRunning)]),
+      ...(backup === undefined ? [] : listBackupWarnings(session, backup)),
       ...(preview?.warnings ?? []),
       ...bundles.warnings,
       ...(isPlain ? [UNENCRYPTED_WARNING] : []),
@@ -123,6 +124,13 @@ export async function discoverRehearsal(
     ],
   });
 }
+
+const listBackupWarnings = ({ cluster }: ApplySession, backup: CheckedBackup): readonly string[] => [
+  ...backup.warnings,
+  ...warnOfNotRunning(backup.manifest.notRunning),
+  // The spare gets the volumes of all Nodes, whatever the file lists.
+  ...warnOfUnlistedVolumes(cluster, backup).map((line) => `in a real restore, ${line}`),
+];
 
 async function previewRehearsal(
   { request }: ApplySession,

@@ -17,7 +17,7 @@ const SAFE_FIELDS = { node: { sysctls: { "net.ipv4.tcp_fin_timeout": "45" } } };
 const REFUSED_FIELDS = { network: { podCIDR: "10.200.0.0/16" } };
 
 /** Returns what an operator types after reading the node's console. The first reply needs the right fingerprint. */
-async function readClaimReplies(node: ContainerNode): Promise<readonly PromptReply[]> {
+export async function readClaimReplies(node: ContainerNode): Promise<readonly PromptReply[]> {
   const [, code = "", fingerprint = ""] = await node.console.expect(CLAIM_LINE_PATTERN, FIRST_BOOT_TIMEOUT_MS);
   return [
     { prompt: new RegExp(`${RegExp.escape(fingerprint)}[^]*same fingerprint\\? \\[y/N\\] $`), keys: "y\n" },

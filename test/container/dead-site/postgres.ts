@@ -68,10 +68,15 @@ export function buildPostgresPod(node: string, moreEnv: readonly object[] = []):
   };
 }
 
-export function renderPostgresManifest(node: string): string {
+/** A pod that is not tied to its node can also run in a rehearsal. */
+export function renderPostgresManifest(node: string, { isTiedToNode = true } = {}): string {
   const name = `db-${node}`;
   const [metadata, labels] = [{ name, namespace: "default" }, { app: name }];
-  const pod = { ...buildPostgresPod(node), volumes: [{ name: "data", persistentVolumeClaim: { claimName: name } }] };
+  const pod = {
+    ...buildPostgresPod(node),
+    ...(!isTiedToNode && { nodeSelector: {} }),
+    volumes: [{ name: "data", persistentVolumeClaim: { claimName: name } }],
+  };
   const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
   const template = { metadata: { labels }, spec: pod };
   const deployment = { strategy: { type: "Recreate" }, selector: { matchLabels: labels }, template };
