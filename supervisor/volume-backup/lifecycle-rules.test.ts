@@ -9,8 +9,8 @@ import { startFakeS3Server, TEST_S3_CREDENTIALS } from "../../test/support/s3-se
 import { unwrap } from "../../test/support/unwrap.ts";
 import { executeMachineRestore, planMachineRestore } from "../volume-restore/whole-machine.ts";
 import { openVolumeDestination } from "./destination.ts";
-import { readRepositoryIdentity } from "./records.ts";
-import { planVolumeTask } from "./run-task.ts";
+import { readRepositoryIdentity, readVolumeBackupRecord } from "./records.ts";
+import { planVolumeTask, runVolumeTask } from "./run-task.ts";
 
 const ARCHIVED = readFileSync(`${import.meta.dir}/../../restic/testdata/archived-restore-0.18.stderr.txt`, "utf8");
 
@@ -52,6 +52,15 @@ test("a run copies the volumes and then fails if some data is archived, but not 
     error: { code: "archived", cause: { hint: expect.stringContaining("lifecycle rule") } },
   });
   expect(listSnapshots()).toHaveLength(3);
+});
+
+test("a check does not record archived data as damage", async () => {
+  const { ports, state, put, listSnapshots } = await backUpToBucket();
+  put(`snapshots/${listSnapshots()[0]?.id}`);
+  put("data/00/a", "GLACIER");
+  const checked = await runVolumeTask({ ...ports, signal: new AbortController().signal }, { task: "check", id: "1" });
+  expect(checked).toMatchObject({ error: { code: "archived" } });
+  expect(readVolumeBackupRecord(state, unwrap(planVolumeTask(state)).location).damage).toBeUndefined();
 });
 
 test("a run names the lifecycle rule if the repository's config has expired", async () => {

@@ -4,7 +4,8 @@ import { afterAll, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { unwrapOrThrowStreamError as must } from "../../lib/core/byte-stream.ts";
-import { listSnapshots } from "../../restic/calls.ts";
+import { listSnapshots, restoreSnapshot } from "../../restic/calls.ts";
+import type { ResticSnapshot } from "../../restic/model.ts";
 import { selectEmptyCopies } from "../../supervisor/volume-backup/model.ts";
 import { listReleasedRepositoryFiles, openReleasedStore } from "../released/fixtures.ts";
 import { generateBackupKeyPair } from "../support/sample-backup.ts";
@@ -67,7 +68,11 @@ test("restores the staged copy that bd874e8a added to that repository", async ()
   for (const [path, content] of listReleasedRepositoryFiles("bd874e8a"))
     await Bun.write(`${node.disk}/${path}`, content);
   const key = must(await openReleasedStore("f788c7af").store.readKey("backupKey"));
-  expect(await node.restoreRows("db", key)).toEqual(["at the pause"]);
+  const [repository] = await node.openAll(key);
+  const [{ id, path }] = must(await listSnapshots(node.host, repository!)) as [ResticSnapshot];
+  // The copy is sparse, but restic 0.14 cannot restore holes.
+  const restored = must(await restoreSnapshot(node.host, repository!, { id, path }, `${node.root}/restored`));
+  expect(await Bun.file(`${restored}/rows`).text()).toBe("at the pause");
 });
 
 test("neither an emptied volume nor a new machine of the same name displaces a copy", async () => {
