@@ -33,10 +33,21 @@ export interface LockedRepository {
 /** Passwords by repository ID. An empty string says that the operator's key does not decrypt that password. */
 export type RepositoryPasswords = Readonly<Record<string, string>>;
 
+/** What a plan has said about one directory. A first boot stops if it would do something else. */
+export interface VolumePromise {
+  readonly path: string;
+  /** Absent if the plan could not read the disk. */
+  readonly source?: "disk" | "backup" | undefined;
+  readonly snapshot?: string | undefined;
+  readonly sequence?: number | undefined;
+}
+
 export interface VolumeKeysBody {
   readonly mode: VolumeDataMode;
   /** The operator's choices for the conflicts of this machine. */
   readonly prefer?: RestorePreferences | undefined;
+  /** Those of the plan that the operator has confirmed. */
+  readonly promises?: readonly VolumePromise[] | undefined;
   readonly passwords: RepositoryPasswords;
 }
 
@@ -95,6 +106,8 @@ export interface VolumeRestorePlan {
   readonly items: readonly VolumeRestoreItem[];
   /** The volumes whose sources disagree. Absent if there are none. */
   readonly conflicts?: readonly RestoreConflict[];
+  /** Present in the plan for a first boot. Send it back with the request that starts the restore. */
+  readonly promises?: readonly VolumePromise[] | undefined;
   readonly warnings: readonly string[];
 }
 

@@ -8,6 +8,7 @@ import { checkRepository, createSnapshot, listSnapshots, restoreSnapshot } from 
 import {
   hasPermanentRefusal,
   parseBackupSummary,
+  parseListedFiles,
   parseLock,
   parseSkippedFiles,
   parseSnapshots,
@@ -109,6 +110,14 @@ test("a file's name does not stop restic", () => {
 test("a directory's missing files are not blamed on a lifecycle rule", () => {
   const stderr = readSample("expired-restore-0.18.stderr");
   expect(resticError("restore", { ...SILENT, argv: ["restic", "--repo=/r"], stderr }).hint).toStartWith("repair");
+});
+
+test("lists the files of a snapshot with their times in nanoseconds, whatever the time zone", () => {
+  expect(parseListedFiles(readSample("ls-0.14"), "/tmp/sample/a")).toEqual([
+    { name: "link", sizeBytes: 0, modifiedNs: 1767225600_000000000n },
+    { name: "rows", sizeBytes: 5, modifiedNs: 1767225600_123456700n },
+    { name: "sub/empty", sizeBytes: 0, modifiedNs: 1767225600_000000000n },
+  ]);
 });
 
 test("refuses to restore a snapshot whose path leaves the target", async () => {

@@ -1,9 +1,10 @@
 /** Decrypts the passwords of volume repositories for a node. The backup key never leaves this machine. */
-import { type RestorePreferences, toPreferField } from "../../api/restore-conflict.ts";
+import { type RestorePreferences, toPreferField, withShownChoices } from "../../api/restore-conflict.ts";
 import type {
   LockedRepository,
   RepositoryPasswords,
   VolumeDataMode,
+  VolumeKeysBody,
   VolumeRestorePlan,
 } from "../../api/volume-restore.ts";
 import { decryptAgeStream } from "../../lib/archive/age.ts";
@@ -96,6 +97,15 @@ export async function sendWithPasswords<Json extends Pick<VolumeRestorePlan, "lo
   }
   return fail("protocol", "the node keeps asking for more repository passwords");
 }
+
+/** Returns the fields that hold a first boot to its plan. An older node has neither conflicts nor promises. */
+export const toConfirmedFields = (
+  { conflicts = [], promises }: VolumeRestorePlan,
+  prefer: RestorePreferences = {},
+): Pick<VolumeKeysBody, "prefer" | "promises"> => ({
+  ...toPreferField(withShownChoices(prefer, conflicts)),
+  ...(promises && { promises }),
+});
 
 /** Runs `follow`, and meanwhile sends a first boot the passwords that it waits for, also after a reboot. */
 export async function unlockVolumesDuring<T>(

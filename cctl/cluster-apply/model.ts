@@ -3,6 +3,7 @@ import type { AddStorageAnswer } from "../../api/arrays.ts";
 import type { StoredBackup } from "../../api/backup.ts";
 import type { RestorePreferences } from "../../api/restore-conflict.ts";
 import type { PrepareRestoreAnswer } from "../../api/restore.ts";
+import type { BackedUpVolume } from "../../api/volume-backup.ts";
 import type { PrepareVolumeRestoreBody, VolumeRestorePlan } from "../../api/volume-restore.ts";
 import type { ApplyAnswer, KubernetesNodeChange, ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
@@ -204,6 +205,8 @@ export interface Departure extends RunNode {
   readonly volumeClaims?: readonly string[] | undefined;
   /** The volumes that stay on a machine which is removed, with their copies and pods. */
   readonly volumes?: readonly StrandedVolume[];
+  /** The volumes that a machine which is replaced copies once more, and those whose earlier copy the operator prefers. */
+  readonly lastCopy?: { readonly volumes: readonly BackedUpVolume[]; readonly skipped: readonly BackedUpVolume[] };
   /** The request that resets the machine, and the response to its dry run. Absent if the machine does not respond. */
   readonly reset?: { readonly body: ResetBody; readonly plan: ResetAnswer };
   readonly problems: readonly Finding[];
@@ -268,6 +271,7 @@ export type ApplyPhase =
   | DeparturePhase<"remove-members">
   | RollBackPhase
   | DeparturePhase<"drain">
+  | DeparturePhase<"last-copy">
   | DeparturePhase<"reset">
   | MovePhase
   | MachinePhase<"reboot-moved">

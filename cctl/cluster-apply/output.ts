@@ -31,7 +31,7 @@ import {
   needsFirstBoot,
 } from "./model.ts";
 import { listMachineConflicts } from "./plan/conflicts.ts";
-import { describeUnreachableVolumes } from "./plan/departure-volumes.ts";
+import { describeLastCopies, describeUnreachableVolumes } from "./plan/departure-volumes.ts";
 import { listStayingControllers } from "./plan/lint.ts";
 import { canDrain } from "./plan/plan.ts";
 import { changesOnlyStorage } from "./plan/storage.ts";
@@ -133,6 +133,7 @@ function formatDeparture(one: Departure, plan: ClusterPlan, paint: Colorizer): r
     ...indent(problems.length > 0 ? toLines(problems).map((line) => paint(line, "red")) : notes),
     ...formatPlanSection("erased", reset?.plan.erased ?? []),
     ...formatPlanSection("kept", reset?.plan.kept ?? []),
+    ...formatRestoreComparison({ volumes: describeLastCopies(one, canDrain(plan, one)) }),
     ...formatPlanSection("left behind", describeUnreachableVolumes(one)),
     ...formatStrandedVolumes(one.volumes ?? []),
   ];

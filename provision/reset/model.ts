@@ -64,6 +64,20 @@ export interface ResetK0sStep extends StepBase {
   readonly kind: "reset:k0s";
 }
 
+/** A volume or named directory that a rehearsal has created. */
+export interface RehearsalDirectory {
+  /** NAMESPACE/CLAIM, or the path. */
+  readonly name: string;
+  readonly path: string;
+  /** The directory and what belongs to it, in the order of their deletion. */
+  readonly deletes: readonly string[];
+}
+
+export interface ResetRehearsalStep extends StepBase {
+  readonly kind: "reset:rehearsal";
+  readonly paths: readonly string[];
+}
+
 /**
  * A step that erases what wiping the disks would leave inside one of the node's arrays or volumes, above all LUKS key
  * slots.
@@ -94,6 +108,7 @@ export type ResetErasePhaseStep =
   | ResetStopK0sStep
   | ResetUnmountStep
   | ResetK0sStep
+  | ResetRehearsalStep
   | ResetWipeHeadersStep
   | DiskWipeStep
   | ResetRemoveFilesStep

@@ -13,7 +13,13 @@ import { formatEtcdLeaveCommand } from "../../k0s/cluster/members.ts";
 import { type VolumesBeforeReset, describeVolumesAfterReset } from "../../k0s/volumes/plan.ts";
 import { luksDevicePathByUuid } from "../../luks/argv.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
-import type { ResetErasePhaseStep, ClusterExitStep, ResetWipeHeadersStep, ClusterMembership } from "./model.ts";
+import type {
+  RehearsalDirectory,
+  ResetErasePhaseStep,
+  ClusterExitStep,
+  ResetWipeHeadersStep,
+  ClusterMembership,
+} from "./model.ts";
 import type { DocumentMountUnit } from "./mounts.ts";
 import { K0S_MOUNT_DIRECTORIES } from "./mounts.ts";
 import { checkDisksWipeable } from "./check-wipe.ts";
@@ -32,6 +38,8 @@ export interface ResetInput {
   readonly mounts: readonly DocumentMountUnit[];
   /** Present if the document has a `volumes` block. */
   readonly volumes?: VolumesBeforeReset | undefined;
+  /** Present if the node runs a rehearsal. `volumes` then lists only the others. */
+  readonly rehearsed?: readonly RehearsalDirectory[];
   readonly hasLinks?: boolean;
   readonly hasSeedLinks?: boolean;
   readonly hasConsoleAddress?: boolean;
@@ -69,7 +77,7 @@ export function findKeepClaimObstacle(node: {
 }
 
 export function planReset(input: ResetInput): ResetPlan {
-  const { hostname, isWipingDisks, encryption, keepClaim } = input;
+  const { hostname, isWipingDisks, encryption, keepClaim, rehearsed = [] } = input;
   const isClone = input.standing.kind === "clone";
   const { here, strangers, absent } = findOwnedDisks(input.owned, input.inventory);
   const wipes = isWipingDisks
@@ -88,6 +96,7 @@ export function planReset(input: ResetInput): ResetPlan {
       { kind: "reset:stop", id: "reset:stop", title: "stop k0s and every pod" },
       { kind: "reset:unmount", id: "reset:unmount", title: "unmount the filesystems of k0s and the document" },
       { kind: "reset:k0s", id: "reset:k0s", title: "remove k0s and its data from the system disk" },
+      ...rehearsalSteps(rehearsed),
       ...(isWipingDisks ? scrubSteps(input.owned, here) : []),
       ...wipes,
       { kind: "reset:files", id: "reset:files", title: "remove overlays, units, timers, keys and the document" },
@@ -113,6 +122,9 @@ export function planReset(input: ResetInput): ResetPlan {
       ...(isWipingDisks
         ? here.map((disk) => `data disk ${describeDisk(disk)}, with ${describeDiskUses(disk.identity, input)}`)
         : []),
+      ...rehearsed.map(
+        ({ name, path }) => `the rehearsal's data ${name === path ? "" : `of volume claim ${name}, `}in ${path}`,
+      ),
       ...volumes.erased,
     ],
     kept: [
@@ -163,6 +175,12 @@ function describeFormatting({ encryption }: ResetInput): readonly string[] {
           "the machine-id, the network links and the records of kept data disks, unless the node has been bound to its TPM again (this boot needed the recovery key)",
         ]),
   ];
+}
+
+function rehearsalSteps(directories: readonly RehearsalDirectory[]): readonly ResetErasePhaseStep[] {
+  const paths = directories.flatMap(({ deletes }) => deletes);
+  const title = "delete the volumes and named directories of the rehearsal";
+  return paths.length === 0 ? [] : [{ kind: "reset:rehearsal", id: "reset:rehearsal", title, paths }];
 }
 
 /** Volumes are scrubbed before arrays, because a volume may be on an array. */

@@ -77,6 +77,20 @@ export function createResetEraseExecutors(
       check: async (_, { host }) => checkK0sFilesRemoved(host, paths),
       run: (_, context) => removeK0s(context, paths, ports),
     },
+    "reset:rehearsal": {
+      argv: () => [],
+      check: async (step, { host }) => {
+        const last = await host.files.stat(step.paths.at(-1) ?? "", { noFollow: true });
+        return last.ok ? ok(last.value === null ? "done" : "todo") : last;
+      },
+      run: async (step, { host }) => {
+        for (const path of step.paths) {
+          const removed = await host.files.remove(path, { recursive: true });
+          if (!removed.ok) return removed;
+        }
+        return ok(undefined);
+      },
+    },
     "reset:scrub": {
       argv: ({ path, volume }) => scrubArgv(path, volume !== undefined),
       check: async (step, { host }) => isScrubbed(host, step),

@@ -13,6 +13,8 @@ import type { ResetPlan } from "../../provision/reset/plan.ts";
 import { planReset } from "../../provision/reset/plan.ts";
 import { listConsoleLinkFiles, listSeedLinkFiles } from "../../provision/seed/set-network.ts";
 import type { NodeStateStore } from "../../state/open.ts";
+import { readRehearsalRecord } from "../../state/restored.ts";
+import { listRehearsalDirectories } from "../volume-restore/rehearsal-data.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
 import { listLocalVolumes } from "../../k0s/volumes/list.ts";
@@ -72,6 +74,9 @@ export async function inspectAndPlanReset(
   const document = state === undefined ? undefined : createCurrentDocumentReader(state)()?.document;
   const consoleFiles = await listConsoleLinkFiles(host);
   const seedFiles = await listSeedLinkFiles(host);
+  const rehearsal = state && readRehearsalRecord(state.meta);
+  const rehearsed = rehearsal && document ? await listRehearsalDirectories(host, document, rehearsal) : [];
+  const listed = document ? await listLocalVolumes(host, document) : ok([]);
   const plan = planReset({
     hostname: machine.hostname,
     standing,
@@ -83,8 +88,9 @@ export async function inspectAndPlanReset(
     volumes: document?.volumes && {
       directory: document.volumes.path,
       isOnDataDisk: listVolumesMountPoints(document).length > 0,
-      listed: await listLocalVolumes(host, document),
+      listed: listed.ok ? ok(listed.value.filter(({ path }) => rehearsed.every((each) => each.path !== path))) : listed,
     },
+    rehearsed,
     hasLinks: (document?.links ?? []).length > 0,
     hasConsoleAddress: consoleFiles.ok && consoleFiles.value.length > 0,
     hasSeedLinks: seedFiles.ok && seedFiles.value.length > 0,

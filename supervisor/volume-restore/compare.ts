@@ -144,9 +144,10 @@ function decideWithoutData(evidence: Evidence): Decision {
   if (copy === undefined)
     return { item: exclusion ? empty : { ...target, action: disk.state === "empty" ? "keep" : "no-copy" } };
   const isUnread = disk.state === "unmounted";
-  const isNamed = isCopyRequested(target, prefer) || rivals?.chosen !== undefined;
-  const restored = { ...target, action: isUnread && isNamed ? "overwrite" : "restore", snapshot: copy } as const;
-  if (exclusion === undefined && rivals === undefined) return { item: restored };
+  const restored = { ...target, action: "restore", snapshot: copy } as const;
+  const chosen = isUnread ? ({ ...restored, action: "overwrite" } as const) : restored;
+  if (exclusion === undefined && rivals === undefined)
+    return { item: isCopyRequested(target, prefer) ? chosen : restored };
   const sides = [
     ...(exclusion
       ? [{ id: "file", description: "the document excludes it from backups, so no copy is restored" }]
@@ -157,7 +158,7 @@ function decideWithoutData(evidence: Evidence): Decision {
   const conflict = resolveConflict({ subject: target.name, sides }, prefer);
   if (conflict.chosen === undefined) return { conflict, item: { ...restored, comparison: "conflict" } };
   if (conflict.chosen === "disk") return { conflict, item: { ...target, action: "keep", comparison: "chosen" } };
-  return { conflict, item: conflict.chosen === "file" ? empty : restored };
+  return { conflict, item: conflict.chosen === "file" ? empty : chosen };
 }
 
 export function decideRestore(found: Evidence): Decision {

@@ -3,6 +3,7 @@
  * repositories' passwords are kept only in RAM, so after a reboot the step waits for cctl to send them again.
  */
 import { formatVolumeRestoreItem } from "../../api/messages/volume-restore.ts";
+import { ANY_SUBJECT } from "../../api/restore-conflict.ts";
 import type { RepositoryPasswords, VolumeKeysBody, VolumeRestorePlan } from "../../api/volume-restore.ts";
 import type { FirstBootDisk } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
@@ -51,7 +52,7 @@ export const addRepositoryPasswords = async (ports: KeyPorts, keys: VolumeKeysBo
 /** Makes the next first boot restore volumes. An installation carries the record over to the disk. */
 export function prepareVolumeRestore(
   ports: KeyPorts,
-  record: Pick<VolumeRestoreRecord, "scope" | "mode" | "prefer" | "backup">,
+  record: Pick<VolumeRestoreRecord, "scope" | "mode" | "prefer" | "promises" | "backup">,
   passwords: RepositoryPasswords,
 ): Promise<Result<void, AppError>> {
   const id = readVolumeRestoreRecord(ports.state.meta)?.id ?? ports.host.random.uuid();
@@ -130,9 +131,19 @@ async function unlockAndRestore(
   for (;;) {
     const keys = await readKeys(ports);
     const { mode = record.mode, passwords = {} } = keys ?? {};
-    const prefer = { ...record.prefer, ...keys?.prefer };
+    // A general choice must not decide about data that no plan has shown.
+    const { [ANY_SUBJECT]: _, ...prefer } = { ...record.prefer, ...keys?.prefer };
     const identity = readRestoreIdentity(ports.state);
-    const request = { document, scope: record.scope, mode, prefer, identity, passwords, stage: "first-boot" } as const;
+    const request = {
+      document,
+      scope: record.scope,
+      promises: record.promises,
+      mode,
+      prefer,
+      identity,
+      passwords,
+      stage: "first-boot",
+    } as const;
     report("looking for the copies of the volumes");
     const plan = await pollUntil(
       ports.host.clock,

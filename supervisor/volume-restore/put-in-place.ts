@@ -28,7 +28,7 @@ type Done = Promise<Result<void, AppError>>;
 /** Downloads a snapshot into an empty directory, and returns the path in it that has the data. */
 export type Download = (directory: string) => Promise<Result<string, AppError>>;
 
-const stagingBeside = (path: string): string => `${dirname(path)}/${RESTORE_STAGING_NAME}/${basename(path)}`;
+export const stagingBeside = (path: string): string => `${dirname(path)}/${RESTORE_STAGING_NAME}/${basename(path)}`;
 
 const stagingInside = (path: string): string => `${path}/${RESTORE_STAGING_NAME}/${RESTORE_STAGING_NAME}`;
 const fillMarker = (path: string): string => `${dirname(path)}/.corium-filling-${basename(path)}`;

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { formatVolumeRestoreItem } from "../../api/messages/volume-restore.ts";
+import type { VolumePromise } from "../../api/volume-restore.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { FAKE_VOLUME, createFakeResticNode } from "../../test/support/fake-restic.ts";
@@ -8,15 +9,20 @@ import { unwrap } from "../../test/support/unwrap.ts";
 import { type DataOrigin, forgetDataOrigin, readDataOrigin, writeDataOrigin } from "../volume-backup/origin.ts";
 import { planVolumeTask } from "../volume-backup/run-task.ts";
 import type { MachineRestoreRequest } from "./inspect-directory.ts";
+import { checkPromises, listPromises } from "./promises.ts";
 import { executeMachineRestore, planMachineRestore } from "./whole-machine.ts";
 
 const SCOPE = { cluster: "corium", nodes: ["n1"], otherNodes: [], volumes: [FAKE_VOLUME] };
 
-/** A machine whose disk has survived with a volume that it has copied once. */
+/** A machine whose disk has survived with a volume that it has copied once, and has written to since. */
 async function createSurvivor() {
   const node = await createFakeResticNode();
   const { host, state } = node;
-  await node.backUp();
+  const backUp = async (): Promise<void> => {
+    unwrap(await node.backUp());
+    host.put(`${FAKE_VOLUME}/rows`, `${host.text(`${FAKE_VOLUME}/rows`)}, and more`);
+  };
+  await backUp();
   const ports = { host, state, paths: nodePaths(), openBucket: openS3Bucket };
   const clusterId = (await readDataOrigin(host, FAKE_VOLUME))?.clusterId;
   const toRequest = (changes: Partial<MachineRestoreRequest>): MachineRestoreRequest => {
@@ -33,6 +39,7 @@ async function createSurvivor() {
   const plan = async (changes: Partial<MachineRestoreRequest> = {}) => planMachineRestore(ports, toRequest(changes));
   return {
     ...node,
+    backUp,
     plan,
     describe: async (changes: Partial<MachineRestoreRequest> = {}): Promise<string> => {
       const { items, conflicts = [], warnings } = unwrap(await plan(changes));
@@ -134,17 +141,46 @@ test("the plan promises nothing about a disk that is not mounted yet", async () 
   expect(await node.describe({ stage: "preview", prefer: { "shop/db": "backup" } })).toContain("REPLACING");
 });
 
+test("a first boot stops where it would do something else than the plan has said", async () => {
+  const node = await createSurvivor();
+  const listPlanned = async () => listPromises(unwrap(await node.plan({ stage: "preview" })).items);
+  const expectStop = async (promises: readonly VolumePromise[], detail: RegExp) =>
+    expect(await node.execute({ promises })).toMatchObject({ error: { details: [expect.stringMatching(detail)] } });
+  const toKeep = await listPlanned();
+  await node.loseVolume();
+  await expectStop(toKeep, /will be restored.*the plan had the data on the disk/);
+  const toRestore = await listPlanned();
+  node.host.put(`${FAKE_VOLUME}/rows`, "1");
+  await expectStop(toRestore, /kept as it is.*the plan had snapshot/);
+  await node.loseVolume();
+  await expectStop([{ path: FAKE_VOLUME, snapshot: "deadbeef", sequence: 2 }], /the plan had snapshot deadbeef/);
+  node.addCopy("b", ["sequence=2"], { sequence: 2 });
+  expect(checkPromises(toRestore, unwrap(await node.plan())).ok).toBe(true);
+});
+
+test("a rehearsal marks what it creates, and no longer vouches for what it finds", async () => {
+  const { host, execute } = await createSurvivor();
+  const created = "/var/lib/volumes/pvc-2_shop_new";
+  unwrap(await execute({ identity: { isRehearsal: true }, scope: { ...SCOPE, volumes: [FAKE_VOLUME, created] } }));
+  expect([await readDataOrigin(host, FAKE_VOLUME), await readDataOrigin(host, created)]).toEqual([
+    undefined,
+    { by: "rehearsal" },
+  ]);
+});
+
 test("an excluded claim with a copy needs a choice, until a later run has excluded it too", async () => {
   const node = await createSurvivor();
   node.host.put("/var/lib/volumes/pvc-2_shop_log/rows", "1");
   await node.loseVolume();
   // This run lacks the claim, as one does that is interrupted before it.
   await node.backUp();
+  await node.loseVolume();
   node.configure({ exclude: ["shop/d*"] });
   expect(await node.describe()).toMatch(/UNDECIDED.*\nfile: .*\nbackup: the copy of/);
   expect(await node.describe({ prefer: { "*": "file" } })).toContain("WITHOUT DATA");
   expect(await node.describe({ prefer: { "*": "backup" } })).toContain("will be restored");
   await node.backUp();
+  await node.loseVolume();
   expect(await node.describe()).toMatch(/^shop\/db: .*WITHOUT DATA.*\n.*later backups left it out/);
   expect(await node.describe({ prefer: { "shop/db": "backup" } })).toContain("will be restored");
 });

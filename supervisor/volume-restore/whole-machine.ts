@@ -23,6 +23,7 @@ import {
   planWithoutComparing,
   postponeDecision,
 } from "./inspect-directory.ts";
+import { checkPromises } from "./promises.ts";
 import { cleanUpStaging, createEmptyVolume } from "./put-in-place.ts";
 import { restoreCopy, toRestoredOrigin } from "./restore-copy.ts";
 import { isSnapshotOf, listDoubtsAboutCopy, listGenerations, listRestoreTargets, mayHoldNewerCopy } from "./select.ts";
@@ -132,12 +133,14 @@ async function recordOrigin(
   { identity }: MachineRestoreRequest,
   { path, action, comparison, snapshot }: VolumeRestoreItem,
 ): Promise<Result<void, AppError>> {
-  if (comparison === "chosen") return forgetDataOrigin(host, path);
   const isRehearsal = identity?.isRehearsal === true;
-  if (comparison === "same" && snapshot !== undefined && !isRehearsal)
-    return ok(await writeDataOrigin(host, path, toRestoredOrigin(snapshot)));
-  if (action === "keep" || action === "overwrite") return ok(undefined);
-  return isRehearsal ? ok(await writeDataOrigin(host, path, { by: "rehearsal" })) : forgetDataOrigin(host, path);
+  if (action === "overwrite" || comparison === "restored") return ok(undefined);
+  if (action !== "keep")
+    return isRehearsal ? ok(await writeDataOrigin(host, path, { by: "rehearsal" })) : forgetDataOrigin(host, path);
+  // A rehearsal's pods will write to data that is not its own, and that its reset must not delete.
+  if (comparison === "chosen" || isRehearsal) return forgetDataOrigin(host, path);
+  if (comparison === "same" && snapshot !== undefined) await writeDataOrigin(host, path, toRestoredOrigin(snapshot));
+  return ok(undefined);
 }
 
 /** Executes a plan, and returns what was done. Each directory is old or complete, so a new plan continues the work. */
@@ -150,7 +153,8 @@ export async function executeMachineRestore(
   const { document, scope, mode, passwords, identity = {} } = request;
   const { conflicts } = plan;
   const chosen = requireChoices(conflicts ?? []);
-  if (!chosen.ok) return chosen;
+  const isAsPlanned = chosen.ok && mode !== "none" ? checkPromises(request.promises ?? [], plan) : chosen;
+  if (!isAsPlanned.ok) return isAsPlanned;
   const warnings = [...plan.warnings];
   const restore = async ({ name, path, action }: VolumeRestoreItem): Promise<Result<VolumeRestoreItem, AppError>> => {
     const target = { name, path };
@@ -174,13 +178,18 @@ export async function executeMachineRestore(
   const items: VolumeRestoreItem[] = [];
   for (const item of plan.items) {
     const cleaned = await cleanUpStaging(ports.host, item.path);
-    const marked = cleaned.ok ? await recordOrigin(ports, request, item) : cleaned;
+    const marked = cleaned.ok && item.action !== "keep" ? await recordOrigin(ports, request, item) : cleaned;
     const ready = marked.ok && item.action === "empty" ? await createEmptyVolume(ports.host, document, item) : marked;
     if (!ready.ok) return ready;
     const done = item.action === "restore" || item.action === "overwrite" ? await restore(item) : ok(item);
     if (!done.ok) return done;
     const { comparison, ...rest } = done.value;
     items.push(comparison === "restored" ? { ...rest, action: "restore" } : done.value);
+  }
+  // Kept data comes last, because an attempt that follows an interruption needs its earlier origin.
+  for (const item of plan.items.filter(({ action }) => action === "keep")) {
+    const marked = await recordOrigin(ports, request, item);
+    if (!marked.ok) return marked;
   }
   const source = mode === "none" ? undefined : toSourceDocument({ document, cluster: scope.cluster });
   await recordTakeover(ports, source, scope, plan.snapshots);

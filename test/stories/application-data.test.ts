@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { getValueAtPath } from "../../config/path.ts";
 import { ok } from "../../lib/core/result.ts";
+import { openS3Bucket } from "../../lib/host/s3.ts";
 import { takeVolumeTask, VOLUME_BACKUP_UNIT } from "../../supervisor/backup/volume-requests.ts";
 import { updateVolumeBackupRecord } from "../../supervisor/volume-backup/records.ts";
 import { installFakeBackups } from "../support/fake-backups.ts";
@@ -101,6 +102,26 @@ test("cctl apply finds the volume's machine in the local node list, and changes 
   copyProblem = undefined;
   expect((await site.cctl("apply c1 -f c1.yaml --yes")).out).toContain("shop/db copied as snapshot 01234567");
   expect(site.log).toEqual([`copy ${DB.path} on w1`, `copy ${DB.path} on w1`, "change c1"]);
+});
+
+test("a machine that still runs copies its volumes before it is replaced, and is not reset without that copy", async () => {
+  (await site.boot("w1", 23)).machine.unitTable.set("corium-backup.timer", { ...activeFakeUnit });
+  Object.assign(site.node("w1").services, { repositories: { openBucket: openS3Bucket } });
+  site.node("c1").k0s.on("kubectl get persistentvolumes", '{"items":[]}');
+  write("2.0.0");
+  const plan = async (flags: string) => (await site.apply(`--replace w1 --dry-run ${flags}`)).all;
+  expect(await plan("--volume-data none")).not.toContain("copy the volumes");
+  copyProblem = "the bucket is full";
+  expect((await site.apply("--replace w1 --yes")).err).toMatch(/the bucket is full[^]*--prefer w1:shop\/db=backup/);
+  expect(site.log.splice(0)).toEqual([`copy ${DB.path} on w1`]);
+  expect(await plan("--prefer w1:shop/db=backup")).toMatch(/shop\/db: NOT copied again(?![^]*copy the volumes)/);
+  copyProblem = undefined;
+  const replaced = await site.apply("--replace w1 --yes --prefer backup");
+  expect(replaced.out).toContain("shop/db: copied once more before the reset");
+  expect([replaced.status, site.log], replaced.all).toEqual([
+    0,
+    [`copy ${DB.path} on w1`, "reset w1", "delete w1", "join w1"],
+  ]);
 });
 
 test("a record that was edited into something invalid refuses the change, and names its ConfigMap", async () => {

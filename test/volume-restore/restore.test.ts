@@ -1,7 +1,7 @@
 // needs: root, restic, setfattr
 /** Restores volumes with the real cctl, API, first boot and restic. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import type { VolumeSnapshotsAnswer } from "../../api/volume-restore.ts";
 import { BUNDLES_DIRECTORY } from "../../k0s/pods/directory-users.ts";
 import { generateBackupKeyPair } from "../support/sample-backup.ts";
@@ -118,6 +118,21 @@ describe("a blank machine", () => {
     await expectCctl(machine, `${RESTORE} --prefer backup --prefer ${NAMED}=disk`);
     expect(await Promise.all([DATABASE, PHOTOS].map(describeTree))).toEqual([TREES.database, TREES.photos]);
     expect(await shell(`cat ${NAMED}/rows`)).toBe("other\n");
+  });
+
+  test("stops its first boot at data that the plan could not see, and continues with a choice", async () => {
+    const machine = await createBlankMachine();
+    machine.faults.beforeCall = () => {
+      machine.faults.beforeCall = undefined;
+      mkdirSync(DATABASE, { recursive: true });
+      writeFileSync(`${DATABASE}/rows`, "unseen");
+    };
+    const command = `${RESTORE} --prefer backup`;
+    expect(await expectCctl(machine, command, 1)).toMatch(/--prefer shop\/db=disk\n.*--prefer shop\/db=backup/);
+    expect([readdirSync(DISK), readFileSync(`${DATABASE}/rows`, "utf8")]).toEqual([["volumes"], "unseen"]);
+    expect(machine.seen.volumesAtK0sInstall).toEqual([]);
+    await expectCctl(machine, command);
+    await expectAllRestored(machine);
   });
 
   test("keeps data without a record of its origin if its files match the copy", async () => {

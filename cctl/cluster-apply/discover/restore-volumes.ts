@@ -3,7 +3,7 @@ import { selectMachinePreferences, toPreferField } from "../../../api/restore-co
 import { selectRestoreScope } from "../../../api/restore-scope.ts";
 import type { VolumeRestoreScope } from "../../../api/volume-restore.ts";
 import { ok } from "../../../lib/core/result.ts";
-import { sendWithPasswords } from "../../actions/volume-restore.ts";
+import { sendWithPasswords, toConfirmedFields } from "../../actions/volume-restore.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
 import { callAnyController } from "../../engine/quorum.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
@@ -86,5 +86,8 @@ async function planVolumeRestore(
   );
   if (!planned.ok) return planned;
   const { json, passwords } = planned.value;
-  return ok({ ...one, volumeRestore: { plan: json, body: { ...body, passwords } } });
+  return ok({
+    ...one,
+    volumeRestore: { plan: json, body: { ...body, ...toConfirmedFields(json, prefer), passwords } },
+  });
 }

@@ -3,6 +3,7 @@ import { ok } from "../../../lib/core/result.ts";
 import { type ClusterMember, type Known, listMembers, runsControlPlane } from "../../engine/model.ts";
 import { readClusterState } from "../../engine/snapshot.ts";
 import type { ClusterSnapshot, InspectedMachine, RenderedMachine } from "../model.ts";
+import { addLastCopies } from "../plan/departure-volumes.ts";
 import { refuseFoundMachines } from "../plan/identity.ts";
 import { chooseFounder, keepsItsDocument } from "../plan/select.ts";
 import type { ApplySession } from "../session.ts";
@@ -67,7 +68,15 @@ async function inspectCluster(
   const applications = await inspectApplications(session, machines);
   const namesakes = record.listOthers().flatMap((other) => Object.values(other.record.machines));
   const isNameShared = namesakes.some(({ wasInService }) => wasInService);
-  return ok({ ...planned, machines, departures, applications, isUnfinished, vrrpPassword, isNameShared });
+  return ok({
+    ...planned,
+    machines,
+    departures: addLastCopies({ departures, machines, request }, session.volumeData.mode),
+    applications,
+    isUnfinished,
+    vrrpPassword,
+    isNameShared,
+  });
 }
 
 /** Only a cluster that does not exist yet has a founder, and only then do its backups matter. */

@@ -18,7 +18,7 @@ import { restoreFounder, runFirstBoots } from "./first-boots.ts";
 import { growCluster } from "./grow.ts";
 import { executeProfileRestarts } from "./load-profile.ts";
 import { executeMoves, executeReboots } from "./move-machines.ts";
-import { drainMachines, removeMembers, resetMachines } from "./remove-machines.ts";
+import { drainMachines, makeLastCopies, removeMembers, resetMachines } from "./remove-machines.ts";
 import { executeNodeUpdates } from "./update-nodes.ts";
 import { pushImageBundles } from "./uploads.ts";
 import { backUpControllers } from "../../cluster/backup-phase.ts";
@@ -39,6 +39,7 @@ export function executeClusterPlan(session: ApplySession, plan: ClusterPlan): Pr
     "remove-members": (run, phase) => removeMembers(session, run, plan, phase),
     "roll-back": rollBackInterruptedChanges,
     drain: drainMachines,
+    "last-copy": makeLastCopies,
     reset: (run, phase) => resetMachines(session, run, phase),
     move: (run, phase) => executeMoves(session, run, phase),
     "reboot-moved": executeReboots,

@@ -1,7 +1,8 @@
 /** Executes the phases that take machines out of the cluster. Each can be repeated after an interruption. */
-import { type AppError, hasErrorCode } from "../../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import { resetNode } from "../../actions/reset-node.ts";
+import { copyVolumes, reportCopies } from "../../applications/copy.ts";
 import { failuresToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import { drainNodes, removeMember } from "../../engine/members.ts";
@@ -24,6 +25,24 @@ export async function drainMachines(run: Run, { nodes }: DeparturePhase<"drain">
   const undo = `cctl uncordon ${run.controllers[0]?.client.name} --node ${failures[0]?.node.name}`;
   const hint = `run the same command again when the pods can move; to keep the machine instead: ${undo}`;
   return failuresToResult(failures, (label) => `failed to drain ${label}`, hint);
+}
+
+export async function makeLastCopies(
+  run: Run,
+  { nodes }: DeparturePhase<"last-copy">,
+): Promise<Result<void, AppError>> {
+  const volumes = nodes.flatMap(({ label, name: node, client, status, lastCopy }) => {
+    if (client === undefined || status === undefined) throw new Error(`${label} cannot copy its volumes`);
+    const machine = { label, client, status };
+    return (lastCopy?.volumes ?? []).map((state) => ({ name: state.name, path: state.path, node, machine, state }));
+  });
+  const copied = await copyVolumes(run, volumes);
+  if (copied.ok) return ok(void reportCopies(run, volumes, copied.value));
+  const example = `${volumes[0]?.node}:${volumes[0]?.name}=backup`;
+  return fail(copied.error.code, "the volumes were not copied, so no machine was reset", {
+    cause: copied.error,
+    hint: `fix the cause and run the same command again; to give up a volume's changes since its last copy, name it, as in --prefer ${example}`,
+  });
 }
 
 export async function resetMachines(

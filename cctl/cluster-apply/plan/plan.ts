@@ -46,6 +46,7 @@ export function planCluster(found: ClusterSnapshot): ClusterPlan {
   const leaving = [
     rebootMovedMachines(snapshot),
     drainLeavingMachines(snapshot),
+    copyReplacedVolumes(snapshot),
     resetLeavingMachines(snapshot),
     removeResetMembers(snapshot),
   ];
@@ -127,6 +128,11 @@ export function canDrain({ members, departures }: ClusterSnapshot, { isDown, mem
 function drainLeavingMachines(snapshot: ClusterSnapshot): ApplyPhase {
   const nodes = snapshot.departures.filter((one) => canDrain(snapshot, one));
   return { kind: "drain", nodes, stops: [], steps: [`drain ${formatOneAtATime(nodes)}`] };
+}
+
+function copyReplacedVolumes({ departures }: ClusterSnapshot): ApplyPhase {
+  const nodes = departures.filter(({ lastCopy }) => (lastCopy?.volumes.length ?? 0) > 0);
+  return { kind: "last-copy", nodes, stops: [], steps: [`copy the volumes of ${formatLabels(nodes)}`] };
 }
 
 /** Each controller checks for itself that etcd keeps its quorum without it. */

@@ -7,7 +7,12 @@ import type { AppError } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import type { NodeClient } from "../../client/client.ts";
-import { type VolumeDataOptions, sendWithPasswords, unlockVolumesDuring } from "../../actions/volume-restore.ts";
+import {
+  type VolumeDataOptions,
+  sendWithPasswords,
+  toConfirmedFields,
+  unlockVolumesDuring,
+} from "../../actions/volume-restore.ts";
 import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 
@@ -51,7 +56,11 @@ export async function planVolumeData(
   return ok({
     plan: { ...plan, warnings: plan.warnings.filter((warning) => warning !== VOLUMES_NOT_REQUESTED_WARNING) },
     volumeData: planned.value.json,
-    volumes: { ...choices, passwords: planned.value.passwords },
+    volumes: {
+      ...choices,
+      ...toConfirmedFields(planned.value.json, volumeData.prefer),
+      passwords: planned.value.passwords,
+    },
   });
 }
 

@@ -195,11 +195,11 @@ async function handleRestore(context: RouteContext<RestoreRequestBody>): Promise
   note(`the backup of ${description.backup.hostname} from ${description.backup.at}`);
   const restoring: RestoreAnswer = { status: "restoring", ...description };
   if (description.onto === "first-boot") {
-    const { mode = "none", passwords = {}, prefer } = body.volumes ?? {};
+    const { mode = "none", passwords = {}, prefer, promises } = body.volumes ?? {};
     const backup = { sha256: body.sha256, answer: restoring };
     ports.state.meta.remove("volume-rebind");
     if (scope === undefined) ports.state.meta.remove("volume-restore");
-    const prepared = scope && (await prepareVolumeRestore(ports, { scope, mode, prefer, backup }, passwords));
+    const prepared = scope && (await prepareVolumeRestore(ports, { scope, mode, prefer, promises, backup }, passwords));
     const { rehearsal } = planned.value.restored;
     const restored = { ...planned.value.restored, ...(rehearsal && { rehearsal: { ...rehearsal, request: backup } }) };
     const staged =

@@ -17,6 +17,7 @@ import { readIdentityStatus } from "../../status/identity.ts";
 import { addRepositoryPasswords, prepareVolumeRestore, readRestoreIdentity } from "../../volume-restore/first-boot.ts";
 import { planOneVolume, readOwnCatalog } from "../../volume-restore/one-volume.ts";
 import { startVolumeRestore } from "../../volume-restore/operation.ts";
+import { listPromises } from "../../volume-restore/promises.ts";
 import { existingDataFailure } from "../../volume-restore/put-in-place.ts";
 import { planMachineRestore } from "../../volume-restore/whole-machine.ts";
 import { isProvisioning } from "../accept-document.ts";
@@ -43,6 +44,17 @@ export const volumeKeysSchema = passwordsSchema.extend({
     description: "`all` stops at a copy that cannot be read, `readable` takes an older one, `none` restores no data",
   }),
   prefer: preferSchema,
+  promises: z
+    .array(
+      z.strictObject({
+        path: z.string(),
+        source: z.enum(["disk", "backup"]).optional(),
+        snapshot: z.string().optional(),
+        sequence: z.number().optional(),
+      }),
+    )
+    .optional()
+    .meta({ description: "the `promises` of the confirmed plan; the first boot stops if it cannot keep them" }),
 });
 
 const prepareSchema = volumeKeysSchema.extend({
@@ -214,7 +226,8 @@ async function handlePlan({
   const plan = await planMachineRestore({ ...node.value.ports, host }, { ...body, document, stage, identity });
   if (!plan.ok) return refuse(plan.error);
   const { locked, items, warnings, conflicts } = plan.value;
-  return jsonResponse(200, { locked, items, warnings, ...(conflicts && { conflicts }) });
+  const promises = stage === "preview" && { promises: listPromises(items) };
+  return jsonResponse(200, { locked, items, warnings, ...(conflicts && { conflicts }), ...promises });
 }
 
 async function handleRestore({
