@@ -185,6 +185,19 @@ test("claims a machine that runs from boot media, and installs it on its largest
   expect([spare.installs, readRehearsedAt(spare)]).toEqual([["install: { disk: { serial: LARGE } }\n"], NEWEST]);
 });
 
+test("a spare that was installed again keeps its name, and the next commands reach it", async () => {
+  const spare = await bootSpare();
+  await site.cctl(`rename ${spare.address} bench`);
+  for (const path of site.operator.paths("/home/ann/.corium/")) {
+    const text = site.operator.text(path) ?? "";
+    if (text.includes(spare.fingerprint))
+      site.operator.put(path, text.replace(spare.fingerprint, `SHA256:${"A".repeat(43)}`));
+  }
+  const { status, all } = await rehearse("bench", "", ["y", "y"]);
+  expect([status, all]).toEqual([0, expect.stringContaining("same fingerprint?")]);
+  expect((await site.cctl("status bench")).out).toContain("rehearsal");
+});
+
 test("a dry run changes nothing, and prints one JSON object without secrets", async () => {
   const spare = await bootSpare({ isLive: true, canEncrypt: true });
   writeClusterFile({ all: "install: { disk: { serial: X }, encrypt: tpm2 }" });
@@ -255,6 +268,8 @@ test("starts a failed rehearsal again, continues a running one, and takes no oth
   spare.failsFirstBoot = false;
   expect([(await rehearse(spare.address)).status, readRehearsedAt(spare)]).toEqual([0, NEWEST]);
   expect((await rehearse(spare.address)).all).toMatch(/continues that rehearsal[^]*rehearsal passed/);
+  site.operator.put("shop.age", bucket.get(nameBackup(NEWEST)) ?? "");
+  expect((await rehearse(spare.address, "--yes --backup shop.age")).status).toBe(0);
   const other = await rehearse(spare.address, `--yes --backup ${nameBackup(OLDER)}`);
   expect([other.status, other.err]).toEqual([1, expect.stringContaining("is already a rehearsal")]);
 });
@@ -275,6 +290,16 @@ test("refuses a machine of the file, of another cluster's record, or in service"
   spare.bootstrap("role: single\n");
   expect(await refuse()).toContain("is or is becoming part of a cluster");
   expect(spare.machine.paths("/etc/corium/secrets/")).toEqual([]);
+});
+
+test.each([
+  ["10.0.0.50", "the endpoint"],
+  ["10.0.0.21", "the machine w1"],
+])("refuses %s, which is %s of the original, without connecting to it", async (address, what) => {
+  writeClusterFile({ w1: { document: { links: [{ match: "eth0", addresses: ["10.0.0.21/24"] }] } } });
+  const command = `cluster apply -f ${directory}/cluster.yaml --restore --rehearse ${address}`;
+  const { err } = await site.cctl(command, { openConnection: () => Promise.reject(new Error("it connected")) });
+  expect(err).toContain(`${address} is ${what} of cluster shop`);
 });
 
 test.each([

@@ -2,7 +2,6 @@
  * Runs `cctl cluster apply --restore --rehearse`. It brings the spare to the state in which `cctl restore --rehearse`
  * takes a machine, and then goes on with that command's code. It never writes a cluster's record or a kubeconfig.
  */
-import { basename } from "node:path";
 import { describeRehearsal } from "../../../api/messages/rehearsal.ts";
 import type { FirstBootRestore } from "../../../api/restore.ts";
 import type { ClusterMachine } from "../../../config/cluster/model.ts";
@@ -14,6 +13,7 @@ import { sendRecoveryKeyIfNeeded } from "../../actions/recovery-key.ts";
 import { cctlExitCodes } from "../../cli/context.ts";
 import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
 import { type RestoreSession, followRestore, planRestore } from "../../commands/restore/command.ts";
+import { verifyAndDecrypt } from "../../commands/restore/upload.ts";
 import type { Known } from "../../engine/model.ts";
 import { buildRunReport } from "../../engine/report.ts";
 import { inspectNode } from "../../engine/snapshot.ts";
@@ -110,7 +110,7 @@ async function findIdleSpare(session: ApplySession, machine: ClusterMachine): Pr
 
 /** Returns undefined unless a rehearsal runs or has finished. One that has failed is started again. */
 async function findRehearsalToContinue(
-  { cluster, request }: ApplySession,
+  session: ApplySession,
   { client, status: { rehearsal, bootstrapped } }: InspectedMachine,
 ): Promise<Known<FirstBootRestore | undefined>> {
   if (rehearsal === undefined) return ok(undefined);
@@ -118,14 +118,25 @@ async function findRehearsalToContinue(
   if (!progress.ok) return progress;
   const { firstBoot } = progress.value.json;
   if (!bootstrapped && firstBoot?.operation === undefined) return ok(undefined);
-  const named = request.restore?.backup;
-  const isSameBackup =
-    named === undefined || parseBackupFileName(basename(named))?.atMs === Date.parse(rehearsal.backupAt);
-  if (firstBoot !== undefined && rehearsal.cluster === cluster.name && isSameBackup) return ok(firstBoot);
+  const isSameBackup = await isBackupOfTime(session, rehearsal.backupAt);
+  if (!isSameBackup.ok) return isSameBackup;
+  const { cluster } = session;
+  if (firstBoot !== undefined && rehearsal.cluster === cluster.name && isSameBackup.value) return ok(firstBoot);
   const reset = `to end that rehearsal: cctl reset ${client.name} --destroy-cluster`;
   return fail("rehearsal", `${client.label} is already a rehearsal: ${describeRehearsal(rehearsal)}`, {
     hint: rehearsal.cluster === cluster.name ? `to continue it, leave out --backup; ${reset}` : reset,
   });
+}
+
+/** Returns true unless `--backup` names a backup of another time. A local file may have any name. */
+async function isBackupOfTime({ context, request, volumeData }: ApplySession, at: string): Promise<Known<boolean>> {
+  const named = request.restore?.backup;
+  if (named === undefined) return ok(true);
+  const file = await context.files.stat(named);
+  if (!file.ok) return file;
+  if (file.value === null) return ok(parseBackupFileName(named)?.atMs === Date.parse(at));
+  const opened = await verifyAndDecrypt(context, named, volumeData.readKey);
+  return opened.ok ? ok(opened.value.manifest?.at === at) : opened;
 }
 
 /** Installs the spare, and sends what its first boot needs besides the backup. */
