@@ -81,6 +81,8 @@ export interface RestoreAnswer {
    * reset wipes their disks.
    */
   readonly isOnDataDisk: boolean;
+  /** True if a joining controller of this release deals with such data itself. Older nodes omit it. */
+  readonly checksDataDisks?: true;
   /** The names of the secrets that the document reads from files. A controller that rejoins needs them too. */
   readonly secrets?: readonly string[];
   /**

@@ -172,7 +172,10 @@ function formatMachine(one: PlannedMachine, plan: ClusterPlan, paint: Colorizer)
     ...(one.bundles ?? []).map(
       ({ name, path, sizeBytes }) => `image bundle ${name}: ${path} (${formatSize(sizeBytes)})`,
     ),
-    ...(status.setup?.error ?? []).map((line, at) => (at === 0 ? `last attempt: ${line}` : `  ${line}`)),
+    // The conflicts have a section of their own.
+    ...(status.setup?.error ?? [])
+      .slice(0, status.setup?.conflicts && 1)
+      .map((line, at) => (at === 0 ? `last attempt: ${line}` : `  ${line}`)),
   ];
   return [
     `${paint(machine.name, "bold")} (${escapeControlChars(pin.address)}), ${machine.role}: ${goal}`,

@@ -98,7 +98,7 @@ export function formatUnusedBackup({
         ]
       : [
           `warning: ${exist}; if the reused disk of ${founder} has a datastore, the first boot stops and shows both`,
-          `  to continue on that datastore, add --prefer datastore=disk; without one, this plan ${expectedCluster.hasWorkers ? "stops" : "starts a cluster without data"}`,
+          `  to continue on that datastore, add --prefer datastore=disk${expectedCluster.hasWorkers ? "" : "; without that flag, a disk that has none gets a new cluster"}`,
           "  it restores no volumes; with --restore you have the same choice, and lost volumes come back too",
         ];
   return lines.map((line) => escapeControlChars(line));

@@ -285,7 +285,7 @@ function describeKeptStorage({ owned, mounts, standing }: ResetInput): readonly 
     }),
     ...k0sMounts.map(
       ({ point }) =>
-        `k0s data on the filesystem mounted at ${point}: a node that reuses that storage starts with this data${standing.kind === "clone" ? ", including the original machine's keys" : ""}; --wipe-disks erases it`,
+        `k0s data on the filesystem mounted at ${point}: a node that reuses that storage starts with this data${standing.kind === "clone" ? ", including the original machine's keys" : ""}, unless it joins a cluster; --wipe-disks erases it`,
     ),
   ];
 }

@@ -62,8 +62,9 @@ export function createRestoreFenceWatcher(ports: FenceWatchDependencies): FenceW
 
   function formatRecoveryHint(): string {
     const currentDocument = document();
-    const flags = `--destroy-cluster${currentDocument !== undefined && isK0sDataOnDataDisk(currentDocument) ? " --wipe-disks" : ""}`;
-    return `run \`cctl reset NODE ${flags}\` and rejoin this node; if the restore was a mistake, power off the restored node and run \`cctl unfence NODE\``;
+    const isOnDataDisk = currentDocument !== undefined && isK0sDataOnDataDisk(currentDocument);
+    const wipe = isOnDataDisk ? " (without a cluster file, add --wipe-disks)" : "";
+    return `run \`cctl reset NODE --destroy-cluster\`${wipe} and rejoin this node; if the restore was a mistake, power off the restored node and run \`cctl unfence NODE\``;
   }
 
   const loop = createWatcher(ports, {

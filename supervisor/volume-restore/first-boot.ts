@@ -122,6 +122,39 @@ function findNetworkError(result: Result<unknown, AppError>): AppError | undefin
   return error;
 }
 
+function buildRequest(
+  ports: FirstBootVolumeDependencies,
+  document: Document,
+  record: VolumeRestoreRecord,
+  keys: VolumeKeysBody | undefined,
+) {
+  const { mode = record.mode, passwords = {} } = keys ?? {};
+  // A general choice must not decide about data that no plan has shown.
+  const { [ANY_SUBJECT]: _, ...prefer } = { ...record.prefer, ...keys?.prefer };
+  const identity = readRestoreIdentity(ports.state);
+  return {
+    document,
+    scope: record.scope,
+    promises: record.promises,
+    mode,
+    prefer,
+    identity,
+    passwords,
+    stage: "first-boot",
+  } as const;
+}
+
+/** Lists the conflicts that can be seen without waiting for a password or the network. The step itself checks again. */
+export async function peekVolumeConflicts(
+  ports: FirstBootVolumeDependencies,
+  document: Document,
+): Promise<NonNullable<VolumeRestorePlan["conflicts"]>> {
+  const record = readVolumeRestoreRecord(ports.state.meta);
+  if (record === undefined || document.backup?.volumes === undefined) return [];
+  const plan = await planMachineRestore(ports, buildRequest(ports, document, record, await readKeys(ports)));
+  return (plan.ok ? plan.value.conflicts : undefined) ?? [];
+}
+
 async function unlockAndRestore(
   ports: FirstBootVolumeDependencies,
   document: Document,
@@ -130,20 +163,7 @@ async function unlockAndRestore(
 ): Promise<Result<VolumeRestorePlan, AppError>> {
   for (;;) {
     const keys = await readKeys(ports);
-    const { mode = record.mode, passwords = {} } = keys ?? {};
-    // A general choice must not decide about data that no plan has shown.
-    const { [ANY_SUBJECT]: _, ...prefer } = { ...record.prefer, ...keys?.prefer };
-    const identity = readRestoreIdentity(ports.state);
-    const request = {
-      document,
-      scope: record.scope,
-      promises: record.promises,
-      mode,
-      prefer,
-      identity,
-      passwords,
-      stage: "first-boot",
-    } as const;
+    const request = buildRequest(ports, document, record, keys);
     report("looking for the copies of the volumes");
     const plan = await pollUntil(
       ports.host.clock,

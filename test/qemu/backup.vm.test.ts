@@ -2,7 +2,8 @@
 /**
  * Tests backups of a single SQLite node on the simulator. The node is backed up by cctl and by the scheduled service,
  * changed, and restored over its old data, once with a power loss midway. It is then restored onto another machine,
- * which gets the disk with the copies of its volumes. Each test continues from the previous one.
+ * which gets the disk with the copies of its volumes, and then loses its system disk. Each test continues from the
+ * previous one.
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -26,15 +27,14 @@ async function createDisk(serial: string, sizeMiB = 512) {
 }
 const copies = await createDisk("copies", 4096);
 const first = await openSingleVmNode(image, { name: "backup", disks: [copies, await createDisk("volumes")] });
-const second = await openSingleVmNode(image, {
-  name: "restored",
-  disks: [await createDisk("k0s"), await createDisk("volumes"), copies],
-});
+const dataDisks = [await createDisk("k0s"), await createDisk("volumes"), copies];
+const second = await openSingleVmNode(image, { name: "restored", disks: dataDisks });
+const third = await openSingleVmNode(image, { name: "new-system-disk", disks: dataDisks });
 const { operator, until } = first;
 /** The node that is currently powered on. */
 let node = first;
 afterAll(async () => {
-  await Promise.all([first.close(), second.close()]);
+  await Promise.all([first.close(), second.close(), third.close()]);
   rmSync(directory, { recursive: true });
 });
 
@@ -84,6 +84,17 @@ const writeConfigMap = (text: string): Promise<string> =>
 const readConfigMap = (): Promise<string> =>
   node.shell.must("k0s kubectl get configmap stock -n default -o 'jsonpath={.data.text}'");
 const lastRestore = async () => (await node.operations()).find(({ kind }) => kind === "restore");
+
+const restoreWithK0sDisk = (...flags: readonly string[]): string[] => [
+  "restore",
+  "node1",
+  MANUAL_BACKUP,
+  "--key",
+  join(operator.directory, "store/backups.key"),
+  "--config",
+  node.file("other.yaml", `${DOCUMENT}${declareDisk("k0s", "/var/lib/k0s")}`),
+  ...flags,
+];
 
 /** Runs `work` and adds the node's journal to any error. */
 async function withJournalOnFailure(work: () => Promise<unknown>): Promise<void> {
@@ -159,15 +170,7 @@ test("restores onto another machine with a different operator CA and a separate 
   await first.cut();
   node = second;
   await node.claim();
-  const flags = [
-    "--key",
-    join(operator.directory, "store/backups.key"),
-    "--config",
-    node.file("other.yaml", `${DOCUMENT}${declareDisk("k0s", "/var/lib/k0s")}`),
-  ];
-  await withJournalOnFailure(() =>
-    node.operator.must(["restore", "node1", MANUAL_BACKUP, "--yes", ...flags], 2 * SLOW_MS),
-  );
+  await withJournalOnFailure(() => node.operator.must(restoreWithK0sDisk("--yes"), 2 * SLOW_MS));
   expect(await readConfigMap()).toBe("first");
   expect(await node.shell.must("findmnt -no TARGET -T /var/lib/k0s/db/state.db")).toBe("/var/lib/k0s");
   await node.operator.must(["diff", "node1"], SLOW_MS);
@@ -179,4 +182,30 @@ test("that machine has the volume's data on its own blank disk, also after a pow
   const file = `${VOLUME}/orders`;
   const found = await node.shell.must(`cat ${file}; stat -c %u ${file}; findmnt -no TARGET -T ${file}`);
   expect(found.split(/\s+/)).toEqual(["42", "999", "/srv/volumes"]);
+});
+
+test("a restore onto a new system disk stops at the surviving datastore, and a power loss changes nothing", async () => {
+  const hashDatastore = "cd /var/lib/k0s && find db pki -type f | sort | xargs sha256sum";
+  const expectConflict = async (flag: string): Promise<void> => {
+    const { exitCode, stdout, stderr } = await node.operator.cctl(restoreWithK0sDisk(flag), 2 * SLOW_MS);
+    expect([exitCode, stdout + stderr]).toEqual([
+      1,
+      expect.stringMatching(/disk: a SQLite datastore of cluster .* --prefer datastore=disk\n.*backup: .* DELETED/),
+    ]);
+  };
+  await writeConfigMap("survivor");
+  const before = await node.shell.must(`systemctl stop k0scontroller && sync && ${hashDatastore}`, SLOW_MS);
+  await node.cut();
+  node = third;
+  await node.claim();
+  await withJournalOnFailure(() => expectConflict("--yes"));
+  await node.cut();
+  await node.powerOn();
+  await withJournalOnFailure(() => expectConflict("--dry-run"));
+  expect(await node.shell.must(hashDatastore)).toBe(before);
+});
+
+test("--prefer disk continues on that datastore", async () => {
+  await withJournalOnFailure(() => node.operator.must(restoreWithK0sDisk("--yes", "--prefer", "disk"), 2 * SLOW_MS));
+  expect([await readConfigMap(), await node.shell.must(`cat ${VOLUME}/orders`)]).toEqual(["survivor", "42"]);
 });

@@ -16,6 +16,7 @@ import {
   type ScriptedNode,
   startScriptedNode,
 } from "../../../test/support/scripted-node.ts";
+import { formatRejoinInstructions } from "./output.ts";
 
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
@@ -318,4 +319,14 @@ describe("a conflict stops the restore, also with --yes, until --prefer chooses 
     expect(refused.out).toContain("store: n3 joined after the backup");
     expect((await restore(["--yes", "--prefer", "controllers=backup"])).status).toBe(0);
   });
+});
+
+test("old controllers keep their data disks only if `cluster apply` rejoins them, on a release that checks those", () => {
+  const wipes = (plan: Partial<RestoreAnswer>, isFileManaged: boolean): boolean =>
+    formatRejoinInstructions("n1", { ...PLAN, isOnDataDisk: true, ...plan }, isFileManaged).includes("--wipe-disks");
+  expect([wipes({ checksDataDisks: true }, true), wipes({ checksDataDisks: true }, false), wipes({}, true)]).toEqual([
+    false,
+    true,
+    true,
+  ]);
 });

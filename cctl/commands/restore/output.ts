@@ -40,19 +40,24 @@ export function formatRestorePlan(
   ].join("\n");
 }
 
+/** Only `cluster apply` has `--prefer`, with which a joining controller gives up its old datastore and nothing else. */
+const needsWipedDisks = (
+  { isOnDataDisk, checksDataDisks, isJoinable }: RestoreAnswer,
+  isFileManaged: boolean,
+): boolean => isOnDataDisk && !(isFileManaged && isJoinable && checksDataDisks);
+
 /**
  * Formats the steps that reset and rejoin the pre-restore controllers, or "" if there are none. `node` is the
  * operator's name for the restored node. With a cluster file, `cluster apply` joins them.
  */
 export function formatRejoinInstructions(node: string, plan: RestoreAnswer, isFileManaged: boolean): string {
-  const { former, hostname, isJoinable, isOnDataDisk, secrets = [] } = plan;
+  const { former, hostname, isJoinable, secrets = [] } = plan;
+  const needsWipe = needsWipedDisks(plan, isFileManaged);
   if (former.length === 0) return "";
   const reset = (address: string): string =>
-    [`  cctl reset ${address} --destroy-cluster`, ...(isOnDataDisk ? ["--wipe-disks"] : [])].join(" ");
+    [`  cctl reset ${address} --destroy-cluster`, ...(needsWipe ? ["--wipe-disks"] : [])].join(" ");
   const secretFlags = [...new Set(["join-token", ...secrets])].map((name) => `--secret ${name}=${name}`).join(" ");
-  const disks = isOnDataDisk
-    ? ["The old data is on a data disk, and --wipe-disks wipes ALL data disks of a node."]
-    : [];
+  const disks = needsWipe ? ["The old data is on a data disk, and --wipe-disks wipes ALL data disks of a node."] : [];
   const joinByHand = [
     "Each controller's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-token } }",
     ...(former.some(({ name }) => name === hostname)
@@ -126,7 +131,7 @@ export function formatRecoveryNextSteps(
   const next = `Next: boot the old controllers or new machines in their place, then run \`cctl cluster apply -f FILE --replace ${names}\`\n`;
   // `cluster apply` resets a fenced controller itself, but never wipes a data disk.
   const rejoin =
-    isFileManaged && !restored.isOnDataDisk
+    isFileManaged && !needsWipedDisks(restored, isFileManaged)
       ? `Keep ${client.name} on: an old controller that returns is fenced as soon as the two can reach each other.\n`
       : formatRejoinInstructions(client.name, restored, isFileManaged);
   return `${outcome}${rejoin}${isFileManaged ? next : ""}`;

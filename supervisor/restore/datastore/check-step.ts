@@ -3,7 +3,7 @@
  * mounted, and before anything else writes there. Until the decision is recorded, only a chosen side deletes data.
  */
 import { DATASTORE_PATHS, DATASTORE_SUBJECT } from "../../../api/datastore-disk.ts";
-import { requireChoices } from "../../../api/messages/restore-conflict.ts";
+import { findOpenConflicts, requireChoices } from "../../../api/messages/restore-conflict.ts";
 import { type RestoreConflict, resolveConflict } from "../../../api/restore-conflict.ts";
 import type { Document } from "../../../config/document.ts";
 import { type JoinToken, parseJoinToken } from "../../../config/token.ts";
@@ -42,10 +42,16 @@ import { SET_ASIDE_DIRECTORIES, stopK0sController } from "./swap.ts";
 type State = Pick<NodeStateStore, "meta" | "operations">;
 type Outcome = Result<Exclude<DatastoreDecision["outcome"], "to-replace">, AppError>;
 
+interface CheckCallbacks {
+  readonly warn: (message: string) => void;
+  /** Lists the conflicts at which a later step would stop, so that the operator can settle all of them at once. */
+  readonly listLaterConflicts: () => Promise<readonly RestoreConflict[]>;
+}
+
 export function createDatastoreCheckExecutor(
   state: State,
   document: Document,
-  warn: (message: string) => void,
+  { warn, listLaterConflicts }: CheckCallbacks,
 ): StepExecutor<CheckDatastoreStep> {
   let isChecked = false;
   return {
@@ -57,7 +63,8 @@ export function createDatastoreCheckExecutor(
       const isSettled = isDatastoreGivenUp(earlier) && String(earlier?.filesystems) === String(step.filesystems);
       const checked = isSettled ? refuseLateChoice(state, earlier) : await settle(state, document, step, context, warn);
       isChecked = checked.ok;
-      return checked;
+      const open = checked.ok ? undefined : findOpenConflicts(checked.error);
+      return open === undefined ? checked : requireChoices([...open, ...(await listLaterConflicts())]);
     },
   };
 }
@@ -79,7 +86,9 @@ async function settle(
   const found = await readSurvivingDatastore(host.files);
   if (!found.ok) return found;
   const token = parseJoinToken((secrets.get("join.token") ?? secrets.get("join.tokenFrom"))?.reveal() ?? "");
-  const decided = found.value ? decide(state, found.value, { document, addresses }, token) : requireNoWorkers(state);
+  const decided = found.value
+    ? decide(state, found.value, { document, addresses }, token)
+    : allowMissingDatastore(state);
   if (!decided.ok) return decided;
   const outcome = decided.value;
   // A restore sets the old data aside itself. A joining k0s would trust even a CA without a datastore.
@@ -105,15 +114,13 @@ async function settle(
   return ok(undefined);
 }
 
-function requireNoWorkers({ meta }: State): Outcome {
-  if (readDatastoreRequest(meta).expected?.hasWorkers !== true) return ok("none");
-  return fail(
-    "last-controller",
-    "the data disk has no datastore, and a new cluster would lose the workers in service",
-    {
-      hint: "add --restore to restore the cluster from its backup, or reset the workers to start a new cluster",
-    },
-  );
+function allowMissingDatastore({ meta }: State): Outcome {
+  const { side, expected } = readDatastoreRequest(meta);
+  if (expected === undefined || readRestoreRecord(meta) !== undefined) return ok("none");
+  if (expected.hasWorkers !== true && side !== "disk") return ok("none");
+  return fail("last-controller", "the data disk has no datastore to continue on", {
+    hint: `add --restore to restore the cluster from its backup; to start a new cluster, ${expected.hasWorkers ? "reset the workers" : "leave out --prefer"}`,
+  });
 }
 
 function decide(

@@ -29,7 +29,11 @@ import {
 } from "./swap.ts";
 import type { Document } from "../../../config/document.ts";
 import { readVolumeRestoreRecord } from "../../../state/volume-restore.ts";
-import { type FirstBootVolumeDependencies, createVolumeRestoreExecutor } from "../../volume-restore/first-boot.ts";
+import {
+  type FirstBootVolumeDependencies,
+  createVolumeRestoreExecutor,
+  peekVolumeConflicts,
+} from "../../volume-restore/first-boot.ts";
 import { isolateRehearsal } from "./isolate.ts";
 import { rebindVolumes } from "../../volume-restore/rebind.ts";
 import { isDatastoreOnDataDisk } from "../../../api/datastore-disk.ts";
@@ -78,7 +82,10 @@ export function createRestoreExecutors(
   const document = withRehearsalCopies(ownDocument, readRestoreRecord(state.meta));
   let [isSkipped, isTidy] = [false, false];
   return {
-    "restore:datastore": createDatastoreCheckExecutor(state, document, warn),
+    "restore:datastore": createDatastoreCheckExecutor(state, document, {
+      warn,
+      listLaterConflicts: () => peekVolumeConflicts(ports, document),
+    }),
     "restore:unpack": {
       argv: () => [k0sArgvForDisplay("restore", "-")],
       check: async () =>

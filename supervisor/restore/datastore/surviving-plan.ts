@@ -53,10 +53,9 @@ export function findStartObstacle(
 ): string | undefined {
   if (isHalfRestored) return `k0s cannot start on it, because a restore was interrupted there; ${KEEP_THE_DISK}`;
   if (type !== document.storage.type) return `k0s can start on it only with storage.type: ${type}`;
-  if (type === "sqlite") return undefined;
   const [member, ...others] = members ?? [];
-  if (member === undefined)
-    return `k0s cannot start on it, because its list of members is unreadable; ${KEEP_THE_DISK}`;
+  // If the list is unreadable, etcd itself is the better judge. Trying it deletes nothing.
+  if (member === undefined) return undefined;
   if (others.length > 0) {
     const names = [member, ...others].map(({ name, address }) => name || address).join(", ");
     return `k0s cannot start on it, because it has no quorum without the other members (${names}); if one of them still has its system disk, run \`cctl cluster recover\` on that one; otherwise, ${KEEP_THE_DISK}`;

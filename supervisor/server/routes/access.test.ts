@@ -10,6 +10,7 @@ import { fakeK0s } from "../../../test/support/fake-k0s.ts";
 import { fakeKubeconfig, TOKEN_SECRET } from "../../../test/support/fake-k0s/access.ts";
 import type { FakeApi } from "../../../test/support/fake-api.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
+import { recordRestoreTime } from "../../../state/restored.ts";
 
 const CONTROLLER = "role: controller\nnode: {name: n1}\ncluster: {name: shop, endpoint: api.example.com}\n";
 
@@ -126,6 +127,13 @@ describe("POST /v1/join-token", () => {
     const { api } = await createNode(`role: controller\ncluster: { kubeletDirectory: ${directory} }\n`);
     const { json } = await api.call("POST", "/v1/join-token", { json: { role: "worker" } });
     expect(parseJoinToken(String(json["token"]))?.kubeletDirectory).toBe(directory);
+  });
+
+  test("tells a joining node about the cluster's last restore", async () => {
+    const { api } = await createNode("role: controller\n");
+    recordRestoreTime(api.state.meta, 7);
+    const { json } = await api.call("POST", "/v1/join-token", { json: { role: "controller" } });
+    expect(parseJoinToken(String(json["token"]))?.restoredAtMs).toBe(7);
   });
 
   test("with HA, returns a valid token that points to the virtual IP instead of this controller", async () => {

@@ -31,6 +31,8 @@ export interface SingleVmNode {
   readonly switchOn: (document?: string) => Promise<NodeAnswer>;
   /** Powers the node on for the first time and claims it. It then waits for a document. */
   readonly claim: () => Promise<void>;
+  /** Powers on a node that has been claimed, and does not wait until it is in service. */
+  readonly powerOn: () => Promise<void>;
   /** Cuts the power. Writes that the guest had not yet sent to its disks are lost. */
   readonly cut: () => Promise<void>;
   /** Connects or disconnects a network interface's link. */
@@ -100,6 +102,7 @@ export async function openVmNodeOnDisks(options: NodeVmOptions, operator: TestCc
       return operator.waitInService("node1", IN_SERVICE_LIMIT_MS);
     },
     claim: () => start(true),
+    powerOn: () => start(false),
     setLink: (isUp, card) => vm().setLink(isUp, card),
     cut: async () => {
       await vm().kill();
