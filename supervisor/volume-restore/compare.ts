@@ -87,6 +87,7 @@ function describeOrigin({ origin, proof }: DataOnDisk, { clusterId, copy }: Evid
       ? ""
       : ` (${origin.by === "backup" ? "last copied at" : "restored from a copy of"} ${origin.at})`;
   if (origin.by === "rehearsal") return `left by a REHEARSAL${date}`;
+  if (origin.at === undefined) return "which an earlier restore created empty";
   return isOfCluster(origin, clusterId) ? `which continues another copy${date}` : `of ANOTHER CLUSTER${date}`;
 }
 

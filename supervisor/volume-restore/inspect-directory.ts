@@ -73,6 +73,9 @@ export async function compareWithDisk(
   // With `readable`, an earlier attempt may have passed over a damaged copy.
   const restored = (mode === "readable" ? copies : copies.slice(0, 1)).find(({ id }) => id === origin?.snapshot);
   if (restored !== undefined && isOwnWork(origin, identity)) return decide({ ...disk, proof: "restored" }, restored);
+  // Pods may have written to a volume that an earlier attempt has created empty.
+  if (exclusion && isOwnWork(origin, identity) && origin?.snapshot === undefined && prefer?.[target.name] === "file")
+    return ok({ item: { ...target, action: "keep" } });
   const isOfOthers = isForeign(origin, clusterId);
   const known: DataOnDisk = copy && !isOfOthers && continuesCopy(origin, copy) ? { ...disk, proof: "continues" } : disk;
   const isSettled =

@@ -168,6 +168,17 @@ test("a rehearsal marks what it creates, and no longer vouches for what it finds
   ]);
 });
 
+test("a repeated first boot keeps the volume that it has created empty, although pods have written to it", async () => {
+  const node = await createSurvivor();
+  await node.loseVolume();
+  node.configure({ exclude: ["shop/db"] });
+  const request = { identity: { id: "this" }, prefer: { "shop/db": "file" } };
+  unwrap(await node.execute(request));
+  node.host.put(`${FAKE_VOLUME}/cache`, "1");
+  expect(await node.describe(request)).toStartWith("shop/db: kept as it is");
+  expect(await node.describe({ ...request, identity: { id: "next" } })).toMatch(/UNDECIDED[^]*created empty/);
+});
+
 test("an excluded claim with a copy needs a choice, until a later run has excluded it too", async () => {
   const node = await createSurvivor();
   node.host.put("/var/lib/volumes/pvc-2_shop_log/rows", "1");

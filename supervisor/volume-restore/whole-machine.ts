@@ -135,8 +135,12 @@ async function recordOrigin(
 ): Promise<Result<void, AppError>> {
   const isRehearsal = identity?.isRehearsal === true;
   if (action === "overwrite" || comparison === "restored") return ok(undefined);
-  if (action !== "keep")
-    return isRehearsal ? ok(await writeDataOrigin(host, path, { by: "rehearsal" })) : forgetDataOrigin(host, path);
+  if (action !== "keep") {
+    const forgotten = await forgetDataOrigin(host, path);
+    if (forgotten.ok && (isRehearsal || action === "empty"))
+      await writeDataOrigin(host, path, { by: isRehearsal ? "rehearsal" : "restore", restoreId: identity?.id });
+    return forgotten;
+  }
   // A rehearsal's pods will write to data that is not its own, and that its reset must not delete.
   if (comparison === "chosen" || isRehearsal) return forgetDataOrigin(host, path);
   if (comparison === "same" && snapshot !== undefined) await writeDataOrigin(host, path, toRestoredOrigin(snapshot));
