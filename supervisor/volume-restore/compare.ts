@@ -87,8 +87,8 @@ function describeOrigin({ origin, proof }: DataOnDisk, { clusterId, copy }: Evid
       ? ""
       : ` (${origin.by === "backup" ? "last copied at" : "restored from a copy of"} ${origin.at})`;
   if (origin.by === "rehearsal") return `left by a REHEARSAL${date}`;
-  if (origin.at === undefined) return "which an earlier restore created empty";
-  return isOfCluster(origin, clusterId) ? `which continues another copy${date}` : `of ANOTHER CLUSTER${date}`;
+  if (!isOfCluster(origin, clusterId)) return `of ANOTHER CLUSTER${date}`;
+  return origin.at === undefined ? "which an earlier restore created empty" : `which continues another copy${date}`;
 }
 
 const UNREAD_DISK_SIDE: ConflictSide = {
