@@ -83,8 +83,8 @@ export function readClusterDataTimestamps(meta: Pick<KeyValueRepository, "get">)
 
 export interface DataGeneration {
   /**
-   * The time of this controller's last restore, or just after the one that it overruled, so that all unfenced
-   * controllers agree. It is 0 on any other, also if it has joined a restored cluster.
+   * The time of the last restore of this controller's cluster, or just after the one that it overruled, so that all
+   * unfenced controllers agree. It is 0 if the controller knows of neither.
    */
   readonly generation: number;
   /** The data is stale if another controller has a later generation than this. */
@@ -92,8 +92,8 @@ export interface DataGeneration {
 }
 
 export function readDataGeneration(meta: Pick<KeyValueRepository, "get">): DataGeneration {
-  const { sinceMs = 0, restore, overruledAtMs } = readClusterDataTimestamps(meta) ?? {};
-  const generation = Math.floor(overruledAtMs === undefined ? (restore?.atMs ?? 0) : overruledAtMs + 1);
+  const { sinceMs = 0, overruledAtMs } = readClusterDataTimestamps(meta) ?? {};
+  const generation = Math.floor(overruledAtMs === undefined ? (readLastRestoreTimeMs(meta) ?? 0) : overruledAtMs + 1);
   return { generation, dataSinceMs: Math.max(sinceMs, generation) };
 }
 

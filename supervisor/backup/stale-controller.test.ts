@@ -36,6 +36,13 @@ test("a backup says which restore its data descends from", async () => {
   expect([node.listGenerations(), backup]).toMatchObject([[3001], { value: { manifest: { dataSinceMs: 5000 } } }]);
 });
 
+test("so does the backup of a controller that has joined the restored cluster", async () => {
+  const node = createController();
+  node.meta.set("joined-after-restore", "2000");
+  await runNextDay(node);
+  expect(node.listGenerations()).toEqual([2000]);
+});
+
 test("a replaced controller does not delete the backups of its successor with the same name", async () => {
   const node = createController();
   recordRestoreTime(node.meta, 2000);
