@@ -78,8 +78,8 @@ export interface CheckedBackup extends Pick<ValidatedBackup, "manifest" | "docum
   readonly secrets: SecretsByName;
   /** Fetches and decrypts the backup again, if need be through this machine. */
   readonly read: (client: NodeClient) => ByteStream;
-  /** The controllers that have made newer backups of this cluster. */
-  readonly laterHostnames: readonly string[];
+  /** The controllers that have made, or are listed in, newer backups of this cluster. */
+  readonly laterControllers: readonly { readonly name: string; readonly address?: string }[];
   /** What the operator should know about the choice of this backup. */
   readonly warnings: readonly string[];
 }

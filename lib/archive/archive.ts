@@ -193,8 +193,26 @@ async function scanMembers(plain: ByteStream, inspectsK0s: boolean): Promise<rea
   return members;
 }
 
+const NO_MANIFEST = fail("backup-foreign", "is not a backup: it contains no valid Corium manifest");
+
 const parseMemberJson = (member: ScannedMember | undefined): unknown =>
   parseJson(new TextDecoder().decode(member?.bytes));
+
+/** Reads only the start of a decrypted backup, so the other members are not verified. */
+export async function readBackupManifest(plain: ByteStream): Promise<Result<BackupManifest, AppError>> {
+  const readFirstMember = async (): Promise<ScannedMember | undefined> => {
+    for await (const entry of readTar(plain)) {
+      if (entry.name !== MANIFEST || entry.sizeBytes > MAX_BACKUP_NODE_FILES_BYTES) break;
+      // The member must be read before the loop ends and closes the stream.
+      return await scanMember(entry, false);
+    }
+    return undefined;
+  };
+  const member = await readFirstMember().then(ok, streamErrorToResult);
+  if (!member.ok) return member;
+  const manifest = backupManifestSchema.safeParse(parseMemberJson(member.value)).data;
+  return manifest === undefined ? NO_MANIFEST : ok(manifest);
+}
 
 /** Checks every archive member against its digest in the manifest. */
 async function verifyMembers(
@@ -212,7 +230,7 @@ async function verifyMembers(
   }
   const byName = new Map(scanned.value.map((member) => [member.name, member]));
   const manifest = backupManifestSchema.safeParse(parseMemberJson(byName.get(MANIFEST))).data;
-  if (manifest === undefined) return fail("backup-foreign", "is not a backup: it contains no valid Corium manifest");
+  if (manifest === undefined) return NO_MANIFEST;
   const compatibility =
     restoringRelease === undefined ? ok(undefined) : checkBackupReleaseCompatibility(manifest, restoringRelease);
   if (!compatibility.ok) return compatibility;

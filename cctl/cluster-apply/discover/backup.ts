@@ -20,13 +20,13 @@ import {
   type ClusterIdentity,
   chooseBackups,
   listClustersOfFile,
-  listLaterHostnames,
   refuseToChoose,
 } from "../plan/choose-backup.ts";
 import { findEndpoint } from "../plan/identity.ts";
 import { checkBackupNotSuperseded } from "../plan/superseded-backup.ts";
 import type { ApplySession } from "../session.ts";
 import type { ReadSecret } from "../../actions/secrets.ts";
+import { findLaterControllers } from "./later-controllers.ts";
 import { type ReadableBackup, listStoredBackups } from "./stored-backups.ts";
 
 type Candidate = Pick<ReadableBackup, "name" | "place" | "read"> & { readonly isLocalFile?: true };
@@ -97,7 +97,8 @@ export async function findNewestGoodBackup(session: ApplySession, search: Search
             `the backup is NOT of the cluster that you know with this file, whose ID is ${toBackupClusterId(clusterId)}`,
           ]),
     ];
-    return ok({ ...checked.value, warnings, laterHostnames: listLaterHostnames(choice.value.listed, candidate.name) });
+    const later = await findLaterControllers(session, search.founder.client, choice.value.listed, candidate.name);
+    return later.ok ? ok({ ...checked.value, warnings, laterControllers: later.value }) : later;
   }
   const [first, ...others] = damaged;
   if (first === undefined) throw new Error("a choice of backups is never empty");
@@ -107,7 +108,7 @@ export async function findNewestGoodBackup(session: ApplySession, search: Search
 async function listCandidates(
   session: ApplySession,
   search: Search,
-): Promise<Known<BackupChoice<Candidate> & { readonly listed: readonly StoredBackup[] }>> {
+): Promise<Known<BackupChoice<Candidate> & { readonly listed: readonly ReadableBackup[] }>> {
   const { context, request } = session;
   const named = findBackupName(session, search);
   const file = request.restore?.backup === undefined ? ok(null) : await context.files.stat(request.restore.backup);
@@ -154,7 +155,7 @@ async function verifyBackup(
   { context, volumeData }: ApplySession,
   { name, place, read: readEncrypted, isLocalFile }: Candidate,
   founder: NodeClient,
-): Promise<Known<Omit<CheckedBackup, "warnings" | "laterHostnames">>> {
+): Promise<Known<Omit<CheckedBackup, "warnings" | "laterControllers">>> {
   const key = await volumeData.readKey(context);
   if (!key.ok) return key;
   const read = (client: NodeClient) => decryptAgeStream(readEncrypted(client), key.value);

@@ -1,6 +1,7 @@
 /** Looks for the machines of a backed-up cluster that may still run it. */
 import type { NodeAnswer } from "../../../api/wire.ts";
 import { getMachineEndpoint, isControllerMachine } from "../../../config/cluster/model.ts";
+import { ipRangesOverlap, isSameIpAddress } from "../../../config/ip.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
 import type { Known } from "../../engine/model.ts";
@@ -26,18 +27,17 @@ export function listSilentControllers(
   const listed = new Set(cluster.machines.map(({ name }) => name.toLowerCase()));
   const workers = listBackedUpWorkers({ backup });
   const mayBeController = (name: string): boolean => !listed.has(name) && !workers.includes(name);
-  const recorded = Object.entries(record.get().machines).flatMap(([name, { wasInService, isController }]) =>
-    wasInService !== false && (isController ?? mayBeController(name.toLowerCase())) ? name : [],
+  const recorded = Object.entries(record.get().machines).flatMap(([name, { wasInService, isController, host }]) =>
+    wasInService !== false && (isController ?? mayBeController(name.toLowerCase())) ? { name, address: host } : [],
   );
-  const later = [...cluster.machines.filter(isControllerMachine).map(({ name }) => name), ...recorded];
-  const known = new Set(manifest.controllers.map(({ name }) => name.toLowerCase()));
-  const others = [...later, ...backup.laterHostnames].flatMap((name) =>
-    known.has(name.toLowerCase()) ? [] : { name, address: record.get().machines[name]?.host, isSelf: false },
+  // A name may have passed to another machine since one of these was written, so each address is checked.
+  const located = [...recorded, ...backup.laterControllers.filter(({ address }) => address), ...manifest.controllers];
+  const known = new Set(located.map(({ name }) => name.toLowerCase()));
+  const named = [...cluster.machines.filter(isControllerMachine), ...backup.laterControllers].flatMap(({ name }) =>
+    known.has(name.toLowerCase()) ? [] : { name, address: record.get().machines[name]?.host },
   );
-  return [...manifest.controllers, ...others].flatMap(({ name, address, isSelf }) =>
-    isAccountedFor(session, machines, name, isSelf ? manifest.machineId : undefined)
-      ? []
-      : { name, address, isRunning: false },
+  return [...manifest.controllers, ...located, ...named].flatMap(({ name, address }) =>
+    isAccountedFor(session, machines, manifest, { name, address }) ? [] : { name, address, isRunning: false },
   );
 }
 
@@ -45,18 +45,27 @@ export function listSilentControllers(
 function isAccountedFor(
   { record }: ApplySession,
   machines: readonly InspectedMachine[],
-  name: string,
-  machineId: string | undefined,
+  { controllers, machineId }: CheckedBackup["manifest"],
+  { name, address }: Pick<OldController, "name" | "address">,
 ): boolean {
-  const { mac, fingerprint } = record.get().machines[name] ?? {};
-  return machines.some(
-    ({ status, pin }) =>
-      !status.bootstrapped &&
-      (pin.fingerprint === fingerprint ||
-        (machineId !== undefined && status.machineID === machineId) ||
-        (mac !== undefined && listReportedMacs(status)?.includes(mac) === true)),
-  );
+  const { mac, fingerprint, host, meshAddress } = record.get().machines[name] ?? {};
+  const maker = controllers.find((each) => each.isSelf && each.name === name);
+  const isRecorded = ({ pin, status }: InspectedMachine): boolean =>
+    (pin.fingerprint === fingerprint || (mac !== undefined && listReportedMacs(status)?.includes(mac) === true)) &&
+    ![host, meshAddress].some((recorded) => areNeighbors(recorded, address));
+  const isMaker = ({ pin, status }: InspectedMachine): boolean =>
+    maker !== undefined &&
+    status.machineID === machineId &&
+    [maker.address, getMachineEndpoint(pin)?.host].includes(address);
+  return machines.some((one) => !one.status.bootstrapped && (isRecorded(one) || isMaker(one)));
 }
+
+/** Two addresses in one network are two machines. In different networks, they may be two interfaces of one. */
+const areNeighbors = (first: string | undefined, second: string | undefined): boolean =>
+  first !== undefined &&
+  second !== undefined &&
+  !isSameIpAddress(first, second) &&
+  ipRangesOverlap(`${first}/${first.includes(":") ? 64 : 24}`, second);
 
 export interface RunningMachines {
   readonly controllers: readonly OldController[];
@@ -68,14 +77,14 @@ export interface RunningMachines {
 export async function findRunningMachines(
   { context, record, cluster }: ApplySession,
   machines: readonly InspectedMachine[],
-  { manifest, laterHostnames }: CheckedBackup,
+  { manifest, laterControllers }: CheckedBackup,
 ): Promise<Known<RunningMachines>> {
   const pins = await context.store.nodes();
   if (!pins.ok) return pins;
   const isRecorded = (pin: PinnedNode): boolean =>
     Object.values(record.get().machines).some(({ fingerprint }) => fingerprint === pin.fingerprint);
   const blank = machines.flatMap(({ status, machine }) => (status.bootstrapped ? [] : machine.name.toLowerCase()));
-  const names = [...manifest.controllers.map(({ name }) => name), ...laterHostnames, ...blank];
+  const names = [...[...manifest.controllers, ...laterControllers].map(({ name }) => name), ...blank];
   const namesakes = pins.value.filter((pin) => !isRecorded(pin) && names.some((name) => nodeHasName(pin, name)));
   const suspects = [
     ...pins.value.filter(isRecorded),

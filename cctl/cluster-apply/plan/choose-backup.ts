@@ -66,38 +66,47 @@ export function refuseToChoose(
 
 type Group = readonly ParsedBackup<{ name: string; stored: StoredBackup }>[];
 
+/** Returns a cluster's last backup, after that of its last restore if a replaced controller may have made the last. */
+function listLastBackups(group: Group): Group {
+  const generation = Math.max(...group.map((each) => each.generation));
+  const restored = group.find((each) => each.generation === generation);
+  return [...new Set([restored ?? [], group.slice(0, 1)].flat())];
+}
+
 const isOfAny = (ids: readonly string[], { clusterId }: Group[number]): boolean =>
   ids.some((id) => toBackupClusterId(id) === clusterId);
 
 /** Checks the newest backup of the cluster that was found against the store and the other clusters at the destination. */
 function checkIdentity(
-  newest: Group[number],
+  own: Group,
   backups: readonly StoredBackup[],
   { clusterId, isReported, likelyIds, otherIds, controllers }: ClusterIdentity,
 ): Known<readonly string[]> {
   const describe = ({ clusterId: id, hostname, at }: Group[number]): string => `${hostname} of cluster ${id} at ${at}`;
+  const last = listLastBackups(own);
   if (isReported) return ok([]);
   if (clusterId === undefined && likelyIds.length === 0)
     return ok(["your store has no cluster ID for these machines, so the backup was matched by its names alone"]);
   if (clusterId === undefined) {
     const known = likelyIds.map(toBackupClusterId).join(", ");
-    return isOfAny(likelyIds, newest)
+    return own.some((each) => isOfAny(likelyIds, each))
       ? ok([])
       : refuseToChoose(
           `no backup was found of the cluster that your store has with this name and endpoint (${known}); check the file's backup destination`,
-          [[newest.file.stored, `made by ${describe(newest)}, which may be ANOTHER SITE`]],
+          last.map((each) => [each.file.stored, `made by ${describe(each)}, which may be ANOTHER SITE`]),
         );
   }
   const namesakes = listClustersOfFile(backups, { clusterId: undefined, controllers })
-    .flatMap((group) => group.slice(0, 1))
+    .flatMap(listLastBackups)
     .filter((each) => !isOfAny([clusterId, ...otherIds], each));
-  const newer = namesakes.filter(({ atMs }) => atMs > newest.atMs);
+  const isNewer = ({ atMs }: Group[number]): boolean => last.some((each) => atMs > each.atMs);
+  const newer = namesakes.filter((each) => namesakes.some((one) => one.clusterId === each.clusterId && isNewer(one)));
   if (newer.length === 0)
     return ok(
       namesakes.map((each) => `not used: another cluster with these names was last backed up by ${describe(each)}`),
     );
   return refuseToChoose("your store may be out of date: another cluster with these names has a newer backup", [
-    [newest.file.stored, `made by ${describe(newest)}, the cluster in your store`],
+    ...last.map((each) => [each.file.stored, `made by ${describe(each)}, the cluster in your store`] as const),
     ...newer.map(
       (each) =>
         [each.file.stored, `made by ${describe(each)}, which is another site or this one created again`] as const,
@@ -111,10 +120,7 @@ export function chooseBackups<T extends StoredBackup>(
   nowMs: number,
 ): Known<BackupChoice<T>> {
   const [own, ...rivals] = listClustersOfFile(backups, identity);
-  const refuse = (
-    message: string,
-    listed: typeof own = groupByCluster(backups).flatMap((group) => group.slice(0, 1)),
-  ) =>
+  const refuse = (message: string, listed: Group = groupByCluster(backups).flatMap(listLastBackups)) =>
     fail("no-backup", message, {
       details: listed.map(({ file }) => `${file.name} in ${file.stored.place}`),
       hint:
@@ -126,8 +132,12 @@ export function chooseBackups<T extends StoredBackup>(
     const others = backups.length === 0 ? "" : "; these are the newest of other clusters";
     return refuse(`no backup of this cluster was found${others}`);
   }
-  if (rivals.length > 0) {
-    const newest = [own, ...rivals].flatMap((group) => group.slice(0, 1));
+  // The store's cluster may have been backed up only by controllers that an old file lacks.
+  const likely = identity.clusterId === undefined ? identity.likelyIds : [];
+  const recorded = likely.flatMap((clusterId) => listClustersOfFile(backups, { ...identity, clusterId }));
+  const clusters = new Map([own, ...rivals, ...recorded].map((group) => [group[0]?.clusterId, group]));
+  if (clusters.size > 1) {
+    const newest = [...clusters.values()].flatMap(listLastBackups);
     return refuse(
       "several clusters have controllers with these names, and your store has no cluster ID for these machines",
       newest,
@@ -144,7 +154,7 @@ export function chooseBackups<T extends StoredBackup>(
       [newest.file.stored, `dated ${newest.at}, the newest of the others`],
     ]);
   }
-  const warnings = checkIdentity(newest, backups, identity);
+  const warnings = checkIdentity(present, backups, identity);
   if (!warnings.ok) return warnings;
   // Each of these has been followed by a backup with a plausible date.
   const passedOver = future.map(
@@ -156,12 +166,9 @@ export function chooseBackups<T extends StoredBackup>(
   });
 }
 
-/** Lists the controllers that have backed the cluster up since the backup of this name. */
-export function listLaterHostnames(backups: readonly StoredBackup[], name: string): readonly string[] {
+/** Lists, oldest first, the backups that the cluster has made since the one of this name. */
+export function listLaterBackups<T extends StoredBackup>(backups: readonly T[], name: string) {
   const group = groupByCluster(backups).find((each) => each.some(({ file }) => file.name === name)) ?? [];
-  const later = group.slice(
-    0,
-    group.findIndex(({ file }) => file.name === name),
-  );
-  return [...new Set(later.map(({ hostname }) => hostname))];
+  const position = group.findIndex(({ file }) => file.name === name);
+  return group.slice(0, position).toReversed();
 }

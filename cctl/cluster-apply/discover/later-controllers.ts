@@ -1,0 +1,33 @@
+/** Finds the controllers that a cluster's later backups know, for a restore from an older one. */
+import { decryptAgeStream } from "../../../lib/archive/age.ts";
+import { readBackupManifest } from "../../../lib/archive/archive.ts";
+import { hasErrorCode } from "../../../lib/core/app-error.ts";
+import { ok } from "../../../lib/core/result.ts";
+import type { NodeClient } from "../../client/client.ts";
+import type { Known } from "../../engine/model.ts";
+import type { CheckedBackup } from "../model.ts";
+import { listLaterBackups } from "../plan/choose-backup.ts";
+import type { ApplySession } from "../session.ts";
+import type { ReadableBackup } from "./stored-backups.ts";
+
+/**
+ * Reads the manifest of each controller's last backup. If that fails, only its name counts, because a damaged backup is
+ * a reason to restore an older one.
+ */
+export async function findLaterControllers(
+  { context, volumeData }: ApplySession,
+  founder: NodeClient,
+  listed: readonly ReadableBackup[],
+  takenName: string,
+): Promise<Known<CheckedBackup["laterControllers"]>> {
+  const key = await volumeData.readKey(context);
+  if (!key.ok) return key;
+  const controllers: CheckedBackup["laterControllers"][number][] = [];
+  const lastBackups = new Map(listLaterBackups(listed, takenName).map(({ hostname, file }) => [hostname, file.stored]));
+  for (const [name, { read }] of lastBackups) {
+    const manifest = await readBackupManifest(decryptAgeStream(read(founder), key.value));
+    if (!manifest.ok && hasErrorCode(manifest.error, "unreachable", "interrupted")) return manifest;
+    controllers.push({ name }, ...(manifest.ok ? manifest.value.controllers : []));
+  }
+  return ok(controllers);
+}
