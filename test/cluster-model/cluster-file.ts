@@ -16,6 +16,8 @@ export interface Entry {
 export interface ClusterFile {
   readonly hasMesh: boolean;
   readonly hasVip: boolean;
+  /** True if the controllers keep /var/lib/k0s on a RAID array. */
+  readonly hasDataDisks?: boolean;
   entries: Entry[];
   /** The version of the file's add-on, if it has one. */
   addonVersion?: string;
@@ -58,12 +60,15 @@ export function writeClusterFile({ operator }: Site, file: ClusterFile): void {
   const addons = [{ name: "web", chart: "depot/web", version: file.addonVersion, namespace: "web", repository }];
   const s3 = { endpoint: "https://s3.test", bucket: "shop", accessKeyId: "id", secretAccessKey: "key" };
   const backup = file.backupRecipient && { backup: { enabled: true, recipients: [file.backupRecipient], s3 } };
+  const devices = ["/dev/disk/by-id/ata-A", "/dev/disk/by-id/ata-B"];
+  const raid = [{ name: "k0s", level: 1, devices, mountPoint: "/var/lib/k0s" }];
   const content = {
     all: { cluster: { name: "shop", endpoint: "10.0.0.50", subjectAltNames }, time: { servers }, registries },
     controllers: {
       manifests,
       k0s: { patch },
       ...backup,
+      ...(file.hasDataDisks === true && { raid }),
       ...(file.hasVip && { ha }),
       ...(file.addonVersion && { addons }),
     },

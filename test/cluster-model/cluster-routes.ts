@@ -41,7 +41,7 @@ export const getCluster = ({ cluster }: ModelRequest): Reply =>
     nodes: [...cluster.nodes].map(([name, { machine, cordon }]) => ({
       name,
       ready: isNodeReady(cluster, machine),
-      machineID: machine.host,
+      machineID: machine.machineId,
       ...(cordon && { cordon }),
     })),
     ...(cluster.lease && { lease: cluster.lease }),

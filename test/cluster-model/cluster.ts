@@ -3,9 +3,13 @@
  * by itself when a request costs etcd its quorum.
  */
 import type { Operation } from "../../api/records.ts";
+import type { RestoreConflict, RestorePreferences } from "../../api/restore-conflict.ts";
+import type { RehearsalStatus } from "../../api/restore.ts";
 import type { KubernetesNodeChange } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import type { SurvivingDatastore } from "../../supervisor/restore/datastore/surviving-plan.ts";
+import { type KubernetesNode, type Ledger, createLedger } from "./ledger.ts";
 import { type SimulatedTime, createSimulatedTime, hang } from "./time.ts";
 import type { LeaseAnswer } from "../../api/upgrade-cluster.ts";
 
@@ -20,8 +24,6 @@ export const DURATIONS_MS = {
 /** No check can be relied on to see a failure that is more recent than this. */
 const UNNOTICED_FAILURE_MS = 60_000;
 
-export const CLUSTER_ID = "c".repeat(64);
-
 export const K0S_VERSION = "v1.36.3+k0s.2";
 
 export interface StoredDocument {
@@ -31,12 +33,27 @@ export interface StoredDocument {
 
 export type ModelOperation = { -readonly [K in keyof Operation]: Operation[K] };
 
+export interface DataDisk {
+  /** What a node reads from the disk. Undefined once a first boot has deleted or used it. */
+  found?: SurvivingDatastore | undefined;
+  /** The choices that came with the last document. */
+  prefer?: RestorePreferences | undefined;
+  /** Present while the first boot has stopped. Only then is the disk mounted, so that a plan can read it. */
+  conflict?: RestoreConflict | undefined;
+  isUsed?: boolean;
+}
+
 export interface Machine {
   /** The machine's name in the cluster file. Its successor has the same name. */
   readonly name: string;
   readonly host: string;
   fingerprint: string;
+  readonly machineId: string;
   isOn: boolean;
+  /** True if the machine runs, but neither cctl nor a new machine can reach it. */
+  isCutOff?: boolean;
+  /** Present if /var/lib/k0s is on a disk that outlives the system disk. */
+  readonly dataDisk?: DataDisk | undefined;
   isClaimed: boolean;
   isInService: boolean;
   /** Set for a release without revocable kubeconfigs. */
@@ -55,10 +72,16 @@ export interface Machine {
   restore?: {
     readonly name: string;
     readonly sha256: string;
+    readonly clusterId: string;
     readonly k0sConsent: string | undefined;
     upload?: Uint8Array | "accepted" | undefined;
     isFinished?: true;
   };
+  /** The node's own record of when it got its data, which the real functions write and read. */
+  readonly meta: Map<string, string>;
+  /** Present on a spare that rehearses a restore, and `rehearsalUpload` once it has the backup for that. */
+  rehearsal?: RehearsalStatus;
+  rehearsalUpload?: Uint8Array;
   hubKey?: string | undefined;
   /** The version that runs, the one that was downloaded, and the one in the other slot. */
   readonly releases: { running: string; offered?: string; staged?: string | undefined };
@@ -85,15 +108,7 @@ export interface Cluster {
   readonly time: SimulatedTime;
   readonly machines: Machine[];
   readonly etcd: Set<Machine>;
-  readonly nodes: Map<
-    string,
-    {
-      readonly machine: Machine;
-      cordon: "upgrade" | "other" | undefined;
-      isDrained: boolean;
-      taints: readonly string[];
-    }
-  >;
+  readonly nodes: Map<string, KubernetesNode<Machine>>;
   readonly events: ModelEvent[];
   /** The invariants that were broken, as sentences. */
   readonly violations: string[];
@@ -103,9 +118,9 @@ export interface Cluster {
   runCount: number;
   keyCount: number;
   lease?: LeaseAnswer | undefined;
-  /** The files in the bucket, and the members that the newest good one holds. */
+  /** The files in the bucket. */
   readonly bucket: Map<string, Uint8Array>;
-  backedUpNodes?: Cluster["nodes"];
+  readonly ledger: Ledger<Machine>;
 }
 
 export const createCluster = (): Cluster => ({
@@ -114,6 +129,7 @@ export const createCluster = (): Cluster => ({
   etcd: new Set(),
   nodes: new Map(),
   bucket: new Map(),
+  ledger: createLedger(),
   events: [],
   violations: [],
   failedAtMs: -Infinity,
@@ -130,9 +146,11 @@ export const createFingerprint = (cluster: Cluster): string => `SHA256:${createK
 /** Adds a blank machine that is on and claimed. */
 export function addMachine(cluster: Cluster, name: string): Machine {
   const number = cluster.machines.length;
+  const host = `127.77.${Math.floor(number / 200)}.${10 + (number % 200)}`;
   const machine: Machine = {
     name,
-    host: `127.77.${Math.floor(number / 200)}.${10 + (number % 200)}`,
+    host,
+    machineId: host,
     fingerprint: createFingerprint(cluster),
     isOn: true,
     isClaimed: true,
@@ -142,6 +160,7 @@ export function addMachine(cluster: Cluster, name: string): Machine {
     stored: undefined,
     written: undefined,
     secrets: new Map(),
+    meta: new Map(),
     meshKey: undefined,
     releases: { running: "1" },
     kubeletCertificate: "valid",

@@ -26,7 +26,7 @@ const CHART_FAILED = refuse("chart-failed", "Helm failed to upgrade the add-on")
 /** Holds the last document that each machine was sent, because most of them arrive several times. */
 const lastParsed = new WeakMap<Machine, StoredDocument>();
 
-function parse(machine: Machine, text: string): StoredDocument {
+export function parse(machine: Machine, text: string): StoredDocument {
   const known = [machine.stored, lastParsed.get(machine)].find((each) => each?.text === text);
   if (known !== undefined) return known;
   const { document, findings } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
@@ -60,6 +60,7 @@ export async function postConfig(request: ModelRequest<ApplyBody>): Promise<Repl
     storeSecrets(request);
     noteRequest(request, machine.isInService ? "secrets sent" : "token sent");
     if (machine.isInService) noteOutcome(request, "secrets stored");
+    if (machine.dataDisk?.conflict !== undefined) startFirstBoot(request);
     return reply<ApplyAnswer>({ ...NO_CHANGES, status: "applied" });
   }
   if (machine.isInService && stored !== undefined) return changeDocument(request, stored);
@@ -73,6 +74,7 @@ export async function postConfig(request: ModelRequest<ApplyBody>): Promise<Repl
   }
   if (isProvisioning) return refuse("busy", "the first boot is running");
   machine.stored = next;
+  if (machine.dataDisk !== undefined) machine.dataDisk.prefer = body.prefer;
   storeSecrets(request);
   noteRequest(request, "first document sent");
   startFirstBoot(request);

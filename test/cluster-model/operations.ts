@@ -1,6 +1,7 @@
 /** What a machine of the model does by itself once a request has started it: an apply, its first boot, and a reset. */
 import type { Operation } from "../../api/records.ts";
 import type { Document } from "../../config/document.ts";
+import { recordRestoreTime } from "../../state/restored.ts";
 import {
   type Cluster,
   DURATIONS_MS,
@@ -19,6 +20,8 @@ import {
   watchQuorum,
   work,
 } from "./cluster.ts";
+import { readTokenRestoreTime, settleDataDisk } from "./data-disk.ts";
+import { recordFirstBoot } from "./record-writes.ts";
 
 /** A machine that is handling a request. */
 export interface Target {
@@ -131,6 +134,7 @@ export function startFirstBoot(target: Target): void {
   // A first boot that waits for its backup has not started its operation, and takes another document.
   if (machine.restore !== undefined && machine.restore.upload !== "accepted") return;
   const operation = findOpenOperation(machine) ?? startOperation(target, "bootstrap");
+  if (machine.dataDisk !== undefined) machine.dataDisk.conflict = undefined;
   const join = async (): Promise<void> => {
     const { stored, restore } = machine;
     if (stored === undefined) throw new Error(`${machine.name} has no document`);
@@ -142,8 +146,14 @@ export function startFirstBoot(target: Target): void {
     if (joinBlock === undefined && restore === undefined && cluster.etcd.size > 0)
       cluster.violations.push(`${machine.name} created a second cluster`);
     await work(cluster, machine, DURATIONS_MS.join);
-    if (restore !== undefined) replaceClusterData(target);
     while (joinBlock !== undefined && !canJoin()) await work(cluster, machine, DURATIONS_MS.join);
+    if (!settleDataDisk(cluster, machine, stored.document)) {
+      [operation.phase, machine.recover] = ["failed", undefined];
+      return;
+    }
+    recordFirstBoot(cluster, machine);
+    recordDataDates(target);
+    if (restore !== undefined) replaceClusterData(target, restore.name);
     const namesakes = [...cluster.etcd, cluster.nodes.get(machine.name)?.machine ?? machine];
     if (namesakes.some((other) => other !== machine && other.name === machine.name))
       cluster.violations.push(`${machine.name} joined while another member had its name`);
@@ -160,13 +170,28 @@ export function startFirstBoot(target: Target): void {
   machine.recover();
 }
 
+function recordDataDates({ cluster, machine: { meta, restore } }: Target): void {
+  meta.clear();
+  meta.set("in-service-at-ms", String(cluster.time.nowMs()));
+  const restoredAtMs = readTokenRestoreTime(cluster);
+  if (restore !== undefined) recordRestoreTime(meta, cluster.time.nowMs());
+  else if (restoredAtMs !== undefined) meta.set("joined-after-restore", String(restoredAtMs));
+}
+
 /** The model has no fencing, so an old controller that runs is a second cluster with the same identity. */
-function replaceClusterData({ cluster, machine }: Target): void {
+function replaceClusterData({ cluster, machine }: Target, backupName: string): void {
+  const { backups, disks } = cluster.ledger;
   for (const other of cluster.etcd)
     if (other.isOn) cluster.violations.push(`${machine.name} restored the cluster while ${other.name} was running it`);
   cluster.etcd.clear();
+  // The kubelet of a worker that has survived registers its Node again.
+  const survivors = [...cluster.nodes].filter(
+    ([, node]) => isK0sUp(node.machine) && disks.get(node.machine)?.clusterId === disks.get(machine)?.clusterId,
+  );
   cluster.nodes.clear();
-  for (const [name, node] of cluster.backedUpNodes ?? [])
+  // A file that the operator passes may have any name.
+  const backup = backups.get(backupName) ?? [...backups.values()].at(-1);
+  for (const [name, node] of [...(backup?.nodes ?? []), ...survivors])
     if (node.machine.stored?.document.role === "worker") cluster.nodes.set(name, { ...node });
 }
 
@@ -189,6 +214,7 @@ export function startReset(target: Target, keepsClaim: boolean): ModelOperation 
     [machine.operations, machine.isClaimed] = [[], keepsClaim];
     machine.hubKey = undefined;
     machine.secrets.clear();
+    cluster.ledger.disks.delete(machine);
     if (!keepsClaim) machine.fingerprint = createFingerprint(cluster);
     powerOff(cluster, machine);
     await work(cluster, machine, DURATIONS_MS.reboot);

@@ -18,7 +18,7 @@ import { hang } from "./time.ts";
 import { parseK0sConsent } from "../../lib/bundle/k0s-change.ts";
 
 const LATENCY_MS = 10;
-const STORE_DIRECTORY = "/home/ann/.corium";
+export const STORE_DIRECTORY = "/home/ann/.corium";
 const HEADERS = new Map([["corium-version", version]]);
 
 /**
@@ -123,7 +123,9 @@ export async function runProcess(site: Site, line: string, chooseFault?: ChooseF
   const [startedAtMs, firstEvent] = [time.nowMs(), cluster.events.length];
   const [ctrlC, killed] = [new AbortController(), Promise.withResolvers<"killed">()];
   const [requests, outputLengths]: [SentRequest[], number[]] = [[], []];
-  const machines = new Map(cluster.machines.map((machine) => [machine.host, { cluster, machine }]));
+  const machines = new Map(
+    cluster.machines.map((machine) => [machine.host, machine.isCutOff === true ? undefined : { cluster, machine }]),
+  );
   let [output, isGone, waitingCount] = ["", false, 0];
   const kill = (): void => {
     isGone = true;

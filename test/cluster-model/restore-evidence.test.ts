@@ -80,6 +80,25 @@ describe("the backup must be named", () => {
     await expectRestore(site, RESTORE, await backUpAt(site, -1, joined));
   });
 
+  test("among several clusters, and a replaced controller's backup does not hide its successor's", async () => {
+    const site = await createRunningCluster({});
+    const restored = await backUpAt(site, -5, { generation: 2000 });
+    await backUpAt(site, -4, { cluster: OTHER_CLUSTER });
+    await backUpAt(site, -3);
+    wipeController(site);
+    await expectRefusal(site, RESTORE, "your store may be out of date", `--backup ${restored}`);
+    await site.operator.files.remove(`${STORE}/clusters/shop.json`);
+    await expectRefusal(site, RESTORE, "several clusters", restored);
+  });
+
+  test("and that of the store's cluster is offered, also if the file lacks the controller that made it", async () => {
+    const site = await createRunningCluster({});
+    const own = await backUpAt(site, -5, { hostname: "m7" });
+    await backUpAt(site, -2, { cluster: OTHER_CLUSTER });
+    await replaceMachines(site, site.file.entries);
+    await expectRefusal(site, RESTORE, own);
+  });
+
   test("if the one with the highest number is dated in the future", async () => {
     const site = await createRunningCluster({});
     const [older, future] = [await backUpAt(site, -5), await backUpAt(site, 48)];
@@ -154,6 +173,40 @@ describe("a controller that joined after the backup must be confirmed as powered
     await site.operator.files.remove(`${STORE}/clusters/shop.json`);
     site.deleteFromFile("m3");
     await expectRefusal(site, `${RESTORE} --backup ${backup}`, "not confirmed as powered off: m3;");
+  });
+
+  test("if only another controller's later backup lists it", async () => {
+    const { site, backup } = await loseGrownSite();
+    await backUpAt(site, -2);
+    await site.operator.files.remove(`${STORE}/clusters/shop.json`);
+    site.deleteFromFile("m3");
+    await expectRefusal(site, `${RESTORE} --backup ${backup}`, "not confirmed as powered off: m3;");
+  });
+});
+
+describe("a blank machine proves that a controller is gone", () => {
+  test("if the store and the backup both know it as that controller", async () => {
+    const site = await createRunningCluster({});
+    const backup = await backUpAt(site, -5);
+    wipeController(site);
+    await expectRestore(site, "--restore", backup);
+  });
+
+  test("but not if the backup has another machine of that name", async () => {
+    const site = await createRunningCluster({});
+    const controllers = [{ name: "m1", address: "127.77.0.99", isSelf: true }];
+    await backUpAt(site, -5, { machineId: "successor", controllers });
+    wipeController(site);
+    await expectRefusal(site, "--restore", "m1 (127.77.0.99) does not respond");
+  });
+
+  test("but not if the store has another machine of that name", async () => {
+    const site = await createRunningCluster({});
+    const successor = site.machine("m1");
+    await replaceMachines(site, site.file.entries);
+    const { machineId, host } = site.machine("m1");
+    await backUpAt(site, -5, { machineId, controllers: [{ name: "m1", address: host, isSelf: true }] });
+    await expectRefusal(site, "--restore", `m1 (${successor.host}) does not respond`);
   });
 });
 

@@ -3,7 +3,14 @@ import type { BackupsAnswer } from "../../api/backup.ts";
 import type { PrepareRestoreAnswer, PrepareRestoreBody, RestoreAnswer, RestoreBody } from "../../api/restore.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { type Machine, findOpenOperation, isK0sUp } from "./cluster.ts";
+import { previewDataDisk } from "./data-disk.ts";
+import { compareRestore } from "../../supervisor/restore/comparison.ts";
+import { formatMissingWorkerHints } from "../../supervisor/restore/progress.ts";
+import { parse } from "./config-routes.ts";
+import { listResourcesLostByRestore } from "../../supervisor/restore/datastore/removals.ts";
+import { parseBackupDocument } from "../../supervisor/restore/fit.ts";
 import { noteRequest, startFirstBoot } from "./operations.ts";
+import { startRehearsal } from "./rehearsal-routes.ts";
 import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
 import { checkRestoreK0sChange } from "../../lib/bundle/k0s-change.ts";
 import { formatError } from "../../lib/core/app-error.ts";
@@ -23,22 +30,37 @@ function prepareRestore(request: ModelRequest<PrepareRestoreBody>): Reply {
   const former = manifest.controllers.map((old) => ({
     name: old.name,
     address: old.address ?? "",
-    isAnswering: [...cluster.etcd].some((other) => other.host === old.address && isK0sUp(other)),
+    isAnswering: [...cluster.etcd].some(
+      (other) => other.host === old.address && isK0sUp(other) && other.isCutOff !== true,
+    ),
   }));
+  const [before, after] = [parseBackupDocument(body.backup), parse(machine, body.document).document];
+  const removals = listResourcesLostByRestore({ before, after, addons: [], handedOver: undefined, strayStacks: [] });
   if (!isDryRun) {
     noteRequest(request, "restore prepared");
-    if (machine.restore?.sha256 !== sha256) machine.restore = { name, sha256, k0sConsent: request.k0sConsent };
+    if (machine.restore?.sha256 !== sha256)
+      machine.restore = { name, sha256, clusterId: manifest.cluster.id, k0sConsent: request.k0sConsent };
   }
   return reply<PrepareRestoreAnswer>({
     ...(k0s.from !== k0s.to && { k0s }),
-    lost: [],
+    ...compareRestore({
+      manifest: undefined,
+      controllers: manifest.controllers.map((old) => old.name),
+      hostname: machine.name,
+      document: after,
+      removals,
+      newerNodes: [],
+      datastore: previewDataDisk(machine, after, manifest.cluster.id, body.prefer),
+    }),
     warnings: warnings.value,
     former,
   });
 }
 
-function receiveBackup({ machine: { restore }, body }: ModelRequest<Uint8Array>): Reply {
-  if (restore !== undefined && restore.upload !== "accepted") restore.upload = body;
+function receiveBackup({ machine, body }: ModelRequest<Uint8Array>): Reply {
+  const { restore } = machine;
+  if (restore === undefined) machine.rehearsalUpload = body;
+  else if (restore.upload !== "accepted") restore.upload = body;
   return reply({ receivedBytes: body.length });
 }
 
@@ -74,11 +96,17 @@ export const RESTORE_ROUTES = {
   },
   "POST /v1/restore/prepare": prepareRestore,
   "PUT /v1/restore/backup": receiveBackup,
-  "POST /v1/restore": acceptBackup,
+  "POST /v1/restore": (request: ModelRequest<RestoreBody>) =>
+    request.body.rehearse === true ? startRehearsal(request) : acceptBackup(request),
   "GET /v1/restore": ({ cluster, machine: { restore } }: ModelRequest): Reply => {
-    const down = [...cluster.nodes].flatMap(([name, { machine }]) => (isK0sUp(machine) ? [] : `Node ${name}`));
+    const down = [...cluster.nodes].flatMap(([name, { machine }]) => (isK0sUp(machine) ? [] : name));
     if (restore !== undefined && down.length === 0) restore.isFinished = true;
-    const missing = restore?.isFinished ? [] : down;
-    return reply({ state: missing.length === 0 ? "finished" : "waiting", missing, hints: [] });
+    const workers = restore?.isFinished ? [] : down.map((name) => ({ name, address: undefined }));
+    const missing = workers.map(({ name }) => `Node ${name}`);
+    return reply({
+      state: missing.length === 0 ? "finished" : "waiting",
+      missing,
+      hints: formatMissingWorkerHints(workers),
+    });
   },
 };

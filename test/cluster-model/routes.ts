@@ -18,13 +18,14 @@ import {
   isK0sUp,
   work,
   ADDON_VERSIONS,
-  CLUSTER_ID,
   hasBrokenAddon,
 } from "./cluster.ts";
 import { decideChange, getConfig, postConfig } from "./config-routes.ts";
 import { KUBECONFIG_ROUTES } from "./kubeconfig-routes.ts";
+import { CLUSTER_ID } from "./ledger.ts";
 import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
 import { MAINTENANCE_ROUTES } from "./maintenance-routes.ts";
+import { REHEARSAL_ROUTES } from "./rehearsal-routes.ts";
 import { RESTORE_ROUTES, isUploadDue } from "./restore-routes.ts";
 
 const HEARTBEAT_MS = 5_000;
@@ -48,6 +49,7 @@ export const ROUTES: Readonly<Record<string, (request: ModelRequest<never>) => R
   "GET /v1/application-changes": () => reply({ applications: [] }),
   ...KUBECONFIG_ROUTES,
   ...MAINTENANCE_ROUTES,
+  ...REHEARSAL_ROUTES,
   ...RESTORE_ROUTES,
   "POST /v1/join-token": withEtcd(() => reply({ token: "token", id: "1", role: "worker", server: "", expiresAt: "" })),
   "GET /v1/upgrade/cluster": withEtcd(getCluster),
@@ -85,11 +87,12 @@ function describeTunnel(cluster: Cluster, machine: Machine): NodeAnswer["overlay
 }
 
 function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
-  const { name, host, isInService, stored, meshKey, k0sVersion } = machine;
+  const { name, machineId, isInService, stored, meshKey, k0sVersion, rehearsal } = machine;
   const open = findOpenOperation(machine);
+  const { conflict, isUsed } = machine.dataDisk ?? {};
   const blank: NodeAnswer = {
     hostname: name,
-    machineID: host,
+    machineID: machineId,
     macAddresses: [],
     bootstrapped: false,
     phase: "provisioning",
@@ -102,10 +105,12 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
     ...(machine.restore && {
       restore: {
         backup: machine.restore.name,
-        clusterID: CLUSTER_ID,
+        clusterID: machine.restore.clusterId,
+        ...(isUsed === true && { usesDisk: true }),
         ...(isUploadDue(machine) && { isUploadDue: true }),
       },
     }),
+    ...(rehearsal && { rehearsal, hostname: "rehearsal" }),
     ...(open && { operation: { id: open.id, kind: open.kind } }),
   };
   const role = stored?.document.role;
@@ -114,7 +119,8 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
       ...blank,
       setup: {
         isLive: false,
-        state: isUploadDue(machine) ? "waiting" : open ? "running" : "idle",
+        state: isUploadDue(machine) ? "waiting" : open ? "running" : conflict ? "failed" : "idle",
+        ...(conflict && { conflicts: [conflict] }),
         macAddresses: [],
         ...(k0sVersion && { k0sVersion }),
       },
@@ -124,14 +130,14 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
     bootstrapped: true,
     phase: "in-service",
     role,
-    clusterID: CLUSTER_ID,
+    ...(!rehearsal && { clusterID: cluster.ledger.disks.get(machine)?.clusterId ?? CLUSTER_ID }),
     ...(machine.kubeletCertificate === "expired" && {
       certificates: [{ name: "kubelet client", notAfter: "", daysLeft: -1, renewal: "" }],
     }),
     addons: (stored?.document.addons ?? []).map((addon) => ({
       name: addon.name,
       namespace: "web",
-      version: ADDON_VERSIONS.good,
+      version: hasBrokenAddon(machine) ? ADDON_VERSIONS.good : (addon.version ?? ""),
       state: hasBrokenAddon(machine) ? "failing" : "released",
     })),
     health: checkHealth(cluster, machine),

@@ -1,5 +1,4 @@
 /** Plays an operator who edits a cluster's file at random, applies it with bad luck, and then follows the hints. */
-import { createHash } from "node:crypto";
 import {
   APPLY_COMMAND,
   type ClusterFile,
@@ -19,6 +18,7 @@ import {
   stopK0s,
   ADDON_VERSIONS,
 } from "./cluster.ts";
+import { type Dice, createDice } from "./dice.ts";
 import { isMember, listViolations, readFlag, describeCircumstances } from "./invariants.ts";
 import {
   type ChooseFault,
@@ -39,12 +39,6 @@ const STOPPING_FAULTS: readonly Fault[] = ["kill-before", "kill-after", "kill-af
 const NETWORK_FAULTS: readonly Fault[] = ["lost-request", "lost-response", "lost-response", "error"];
 const REPAIR_HINT = /powered on|bring the unresponsive|start (them|m\d|a controller|the controllers)|cctl status/;
 
-interface Dice {
-  readonly below: (limit: number) => number;
-  readonly chance: (percent: number) => boolean;
-  readonly pick: <T>(items: readonly T[]) => T | undefined;
-}
-
 interface Scenario {
   readonly site: Site;
   readonly file: ClusterFile;
@@ -58,16 +52,6 @@ interface Scenario {
   maintenance?: Maintenance;
   /** The circumstances in which the last run without a fault failed. */
   failedIn?: string;
-}
-
-function createDice(seed: string): Dice {
-  let count = 0;
-  const below = (limit: number): number =>
-    createHash("sha256")
-      .update(`${seed}/${(count += 1)}`)
-      .digest()
-      .readUInt32BE() % limit;
-  return { below, chance: (percent) => below(100) < percent, pick: (items) => items[below(items.length || 1)] };
 }
 
 /** Plays one cluster's life. Throws at the first broken invariant, with the whole story. */
@@ -298,7 +282,7 @@ async function converge(scenario: Scenario): Promise<void> {
     const first = await run(scenario);
     // A CI job retries without reading the hint.
     const { status, output } = first.status !== 0 && scenario.dice.chance(20) ? await run(scenario) : first;
-    const hinted = [...output.matchAll(/cctl (cluster apply -f [^`;\n]*)/g)].at(-1)?.[1];
+    const hinted = [...output.matchAll(/cctl (cluster apply -f cluster\.yaml[^`;\n]*)/g)].at(-1)?.[1];
     if (status === 0 && hinted === undefined) return;
     const wouldSkipAgain = scenario.command.includes("--skip");
     if (hinted !== undefined && !(wouldSkipAgain && status !== 0 && /timed out waiting/.test(output)))
