@@ -116,6 +116,9 @@ export interface BackupSummary {
   readonly addons?: readonly string[];
 }
 
+/** The files of `contentFrom` and `valuesFrom` by name, as the backup has them and as the machine will get them. */
+export type ComparedSecretContent = Readonly<Record<"before" | "after", Readonly<Record<string, string>>>>;
+
 /** The request body of `POST /v1/restore/prepare`. */
 export interface PrepareRestoreBody {
   /** The document that the machine will get. */
@@ -128,6 +131,7 @@ export interface PrepareRestoreBody {
     /** The document in the backup. */
     readonly document: string;
   };
+  readonly secretContent?: ComparedSecretContent | undefined;
   /** Affects only the response. The first boot takes the choices that come with its document. */
   readonly prefer?: RestorePreferences | undefined;
 }
@@ -139,7 +143,7 @@ export type PrepareRestoreAnswer = Pick<
   Partial<Pick<RestoreAnswer, "kept">>;
 
 /** The request body of `POST /v1/restore/rehearsal-plan`. */
-export interface RehearsalPlanBody {
+export interface RehearsalPlanBody extends Pick<PrepareRestoreBody, "secretContent"> {
   /** The document that the real restore would use. */
   readonly document: string;
   readonly backup: Omit<PrepareRestoreBody["backup"], "manifest"> & {

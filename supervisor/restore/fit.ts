@@ -24,6 +24,7 @@ import { type RestoreAddressInput, lintPinnedAddresses } from "./lint-addresses.
 import type { PlannedRestore, RestoreDependencies } from "./model.ts";
 import { type K0sConsent, checkRestoreK0sChange } from "../../lib/bundle/k0s-change.ts";
 import { compareRestore } from "./comparison.ts";
+import { toPlannedContents } from "./secret-content.ts";
 import { previewDatastore } from "./datastore/preview.ts";
 
 type Ports = Pick<RestoreDependencies, "host" | "version">;
@@ -34,7 +35,7 @@ type StaleControllers = RestoreRecord["former"];
 export async function previewRestore(
   ports: Ports & Pick<RestoreDependencies, "state">,
   document: Document,
-  { backup, prefer }: Omit<PrepareRestoreBody, "document">,
+  { backup, secretContent, prefer }: Omit<PrepareRestoreBody, "document">,
   consent: K0sConsent | undefined,
 ): Promise<Result<PrepareRestoreAnswer, AppError>> {
   const [{ host }, { manifest }] = [ports, backup];
@@ -61,6 +62,7 @@ export async function previewRestore(
   const removals = listResourcesLostByRestore({
     before,
     after: document,
+    contents: toPlannedContents(secretContent, { before, after: document }),
     addons,
     handedOver: undefined,
     strayStacks: [],

@@ -19,6 +19,7 @@ import { parseBackupDocument, previewRestore, unfitFailure } from "./fit.ts";
 import type { RestoreDependencies } from "./model.ts";
 import { deriveRehearsalDocument } from "./rehearsal-document.ts";
 import { NOT_REHEARSED, REHEARSAL_WARNINGS, describeRehearsalPlan, planIsolation } from "./rehearsal-plan.ts";
+import { toPlannedContents } from "./secret-content.ts";
 
 /** A rehearsal whose first boot has failed may be started again. */
 function isSpareMachine({ baseline, meta, operations }: RestoreDependencies["state"]): boolean {
@@ -54,7 +55,7 @@ async function inspectIsolation(
 /** Checks what can be known before the backup is uploaded. This works on a live system too. */
 export async function previewRehearsal(
   ports: Pick<RestoreDependencies, "host" | "version" | "state">,
-  { backup, document: text }: RehearsalPlanBody,
+  { backup, secretContent, document: text }: RehearsalPlanBody,
   document: Document,
   consent: K0sConsent | undefined,
 ): Promise<Result<RehearsalPlanAnswer, AppError>> {
@@ -68,13 +69,14 @@ export async function previewRehearsal(
     return unfitFailure([...unfit, ...derived.findings], "correct the document, or choose another backup");
   // Without controllers, the preview probes none of the original's machines.
   const isolated = { ...backup, manifest: { ...backup.manifest, controllers: [] } };
-  const preview = await previewRestore(ports, derived.document, { backup: isolated }, consent);
+  const preview = await previewRestore(ports, derived.document, { backup: isolated, secretContent }, consent);
   if (!preview.ok) return preview;
   const { k0s, lost, warnings } = preview.value;
   // The derived document has no backup settings, so only the real one shows all conflicts.
+  const documents = { before: parseBackupDocument(backup), after: document };
   const { conflicts } = listResourcesLostByRestore({
-    before: parseBackupDocument(backup),
-    after: document,
+    ...documents,
+    contents: toPlannedContents(secretContent, documents),
     addons: backup.manifest.addons ?? [],
     handedOver: undefined,
     strayStacks: [],

@@ -36,7 +36,7 @@ let directory: string;
 let recipient: string;
 let bucket: Map<string, Uint8Array>;
 
-function writeClusterFile({ all = "", w1 = {} } = {}): void {
+function writeClusterFile({ all = "", controllers = "", w1 = {} } = {}): void {
   const [shop, till] = BUNDLES.map(({ name, sha256 }) => ({ name, sha256 }));
   const passwordFrom = { file: "/etc/corium/secrets/pull" };
   const document = { images: [till], registries: [{ host: "r.example", user: "ann", passwordFrom }] };
@@ -48,6 +48,7 @@ function writeClusterFile({ all = "", w1 = {} } = {}): void {
   cluster: { name: shop, endpoint: 10.0.0.50 }
   ${all}
 controllers:
+  ${controllers}
   backup:
     enabled: true
     recipients: [${recipient}]
@@ -56,14 +57,14 @@ machines: ${JSON.stringify(machines)}\n`;
   site.operator.put(join(directory, "cluster.yaml"), text);
 }
 
-async function addBackup(at: string, more = ""): Promise<void> {
+async function addBackup(at: string, more = "", files = SAMPLE_BACKUP_CONTENT.files): Promise<void> {
   const controllers = [{ name: "c1", address: "192.0.2.11", isSelf: true }];
   const facts = { at, hostname: "c1", cluster: CLUSTER, controllers, nodes: ["c1", "w1"], datastore: "etcd" as const };
   const k0s = packK0sArchive({ "etcd-snapshot.db": at, "pki/ca.crt": "the cluster's CA\n", "pki/ca.key": "its key" });
   const content = { k0s, database: serializeTestDatabase(), document: `role: controller+worker\n${more}` };
   const sealed = await encryptSampleBackup(
     { ...SAMPLE_BACKUP_FACTS, ...facts, volumes: [{ node: "w2", path: "/var/lib/volumes/pvc-1_shop_db" }] },
-    { ...SAMPLE_BACKUP_CONTENT, ...content },
+    { ...SAMPLE_BACKUP_CONTENT, ...content, files },
     [recipient],
   );
   if (!sealed.ok) throw new Error(sealed.error.message);
@@ -246,6 +247,27 @@ test("stops where the file conflicts with the backup, as the real restore does, 
   ]);
   const { status, all } = await rehearse(spare.address, "--yes --prefer c1:backup.volumes=file");
   expect(status, all).toBe(0);
+});
+
+test("stops at a secret manifest that lacks an object of the backup's, in a rehearsal and in a restore", async () => {
+  const spare = await bootSpare();
+  const path = "/etc/corium/secrets/keys";
+  const stack = `manifests: [{ name: shop, files: [{ name: keys.yaml, contentFrom: { file: ${path} } }] }]`;
+  const [db, tls] = ["db", "tls"].map(
+    (name) => `{ apiVersion: v1, kind: Secret, metadata: { name: ${name}, namespace: shop }, data: { a: c2VzYW1l } }\n`,
+  );
+  await addBackup(NEWEST, `${stack}\n`, [{ path, mode: 0o600, content: Buffer.from(`${db}---\n${tls}`) }]);
+  writeClusterFile({ controllers: stack });
+  expect((await rehearse(spare.address, "--dry-run")).status).toBe(0);
+  site.operator.put(join(directory, "secrets", "keys"), `${db}`);
+  const rehearsal = await rehearse(spare.address);
+  const file = join(directory, "cluster.yaml");
+  const alone = `machines: [{ name: c1, role: controller+worker, address: "${spare.address}" }]\n`;
+  site.operator.put(file, (site.operator.text(file) ?? "").replace(/^machines: .*\n/m, alone));
+  for (const { status, all } of [rehearsal, await site.cctl(`cluster apply -f ${file} --restore --dry-run`)]) {
+    expect([status, all]).toEqual([1, expect.stringMatching(/conflicts:\n.*manifests\.shop[^]*Secret\/shop\/tls/)]);
+    expect(all).not.toContain("c2VzYW1l");
+  }
 });
 
 test("waits for an installation that an interrupted run has started", async () => {

@@ -31,7 +31,7 @@ import { type ReadableBackup, listStoredBackups } from "./stored-backups.ts";
 
 type Candidate = Pick<ReadableBackup, "name" | "place" | "read"> & { readonly isLocalFile?: true };
 
-interface Search {
+export interface Search {
   readonly founder: RenderedMachine;
   readonly machines: readonly RenderedMachine[];
   readonly readSecret: ReadSecret;

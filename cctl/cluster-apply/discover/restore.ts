@@ -1,14 +1,19 @@
 /** Has the founder dry-run its restore, and finds out whether an earlier run's restore has finished. */
 import type { PrepareRestoreBody } from "../../../api/restore.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../../config/load.ts";
+import { listSecretContentFiles } from "../../../config/secret-files.ts";
 import { hasErrorCode } from "../../../lib/core/app-error.ts";
 import { err, ok } from "../../../lib/core/result.ts";
+import { type ReadSecret, readSecrets } from "../../actions/secrets.ts";
 import { explainTooOld } from "../../client/too-old.ts";
 import type { Known } from "../../engine/model.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
 import type { ApplyRequest, CheckedBackup, InspectedMachine, PlannedRestore, RenderedMachine } from "../model.ts";
 import { withRestoredReplacements } from "../plan/restore.ts";
 import type { ApplySession } from "../session.ts";
+import type { Search } from "./backup.ts";
 import { findRunningMachines, listSilentControllers } from "./old-machines.ts";
+import { withBackedUpSecrets } from "./secrets.ts";
 import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
 import { selectMachinePreferences, toPreferField } from "../../../api/restore-conflict.ts";
 
@@ -17,13 +22,33 @@ export const toPrepareRestoreBody = (
   { name, sha256, manifest, document }: CheckedBackup,
 ): PrepareRestoreBody => ({ document: text, backup: { name, sha256, manifest, document } });
 
+/** A stale file in `secrets/` deletes objects just as a stale document does. An older node refuses the field. */
+export async function readSecretContentField(
+  { document }: RenderedMachine,
+  backup: CheckedBackup,
+  readSecret: ReadSecret,
+): Promise<Known<Pick<PrepareRestoreBody, "secretContent">>> {
+  const backedUp = parseDocument(backup.document, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document;
+  const before = await readSecrets(
+    backedUp === undefined ? [] : listSecretContentFiles(backedUp),
+    withBackedUpSecrets(async () => ok(undefined), backup.secrets),
+  );
+  if (!before.ok) return before;
+  const after = await readSecrets(listSecretContentFiles(document), withBackedUpSecrets(readSecret, backup.secrets));
+  if (!after.ok) return after;
+  const hasContent = Object.keys({ ...before.value, ...after.value }).length > 0;
+  return ok(hasContent ? { secretContent: { before: before.value, after: after.value } } : {});
+}
+
 export async function dryRunRestore(
   session: ApplySession,
-  machines: readonly RenderedMachine[],
-  founder: RenderedMachine,
+  { machines, founder, readSecret }: Search,
   backup: CheckedBackup,
 ): Promise<Known<PlannedRestore>> {
-  const [body, consent] = [toPrepareRestoreBody(founder, backup), toK0sConsentHeader(session.request.k0sConsent)];
+  const content = await readSecretContentField(founder, backup, readSecret);
+  if (!content.ok) return content;
+  const body = { ...toPrepareRestoreBody(founder, backup), ...content.value };
+  const consent = toK0sConsentHeader(session.request.k0sConsent);
   const prefer = toPreferField(selectMachinePreferences(founder.machine.name, session.request.prefer));
   const response = await founder.client.post("/v1/restore/prepare?dryRun=true", { ...body, ...prefer }, consent);
   if (!response.ok && hasErrorCode(response.error, "unreachable", "interrupted")) return response;

@@ -94,7 +94,7 @@ async function inspectBackups(
   const backup = await findNewestGoodBackup(session, search);
   if (!backup.ok) return backup;
   session.record.selectById(backup.value.manifest.cluster.id);
-  const restore = await dryRunRestore(session, machines, founder, backup.value);
+  const restore = await dryRunRestore(session, search, backup.value);
   return restore.ok ? ok({ restore: restore.value }) : restore;
 }
 

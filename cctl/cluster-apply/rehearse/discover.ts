@@ -21,7 +21,8 @@ import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
 import { explainTooOld } from "../../client/too-old.ts";
 import type { Known } from "../../engine/model.ts";
 import { findNewestGoodBackup } from "../discover/backup.ts";
-import { toPrepareRestoreBody } from "../discover/restore.ts";
+import { readSecretContentField, toPrepareRestoreBody } from "../discover/restore.ts";
+import type { ReadSecret } from "../../actions/secrets.ts";
 import { openSecretReader, withBackedUpSecrets } from "../discover/secrets.ts";
 import { selectDestinationSecrets } from "../discover/stored-backups.ts";
 import { type CheckedBackup, type InspectedMachine, type RenderedMachine, problemFromError } from "../model.ts";
@@ -91,7 +92,7 @@ export async function discoverRehearsal(
   const { secrets } = supplied;
   // The destination's secret is listed with the others.
   const backup = keep(!found.ok && hasErrorCode(found.error, "secret-missing") ? undefined : found);
-  const preview = keep(backup && (await previewRehearsal(session, founder, backup)));
+  const preview = keep(backup && (await previewRehearsal(session, founder, backup, reader.value.read)));
   const volumes = keep(backup && (await planVolumes(session, founder, backup, secrets)));
   const conflicts = [preview, volumes]
     .flatMap((part) => part?.conflicts ?? [])
@@ -136,8 +137,11 @@ async function previewRehearsal(
   { request }: ApplySession,
   founder: RenderedMachine,
   backup: CheckedBackup,
+  readSecret: ReadSecret,
 ): Promise<Known<RehearsalPlanAnswer>> {
-  const body = toPrepareRestoreBody(founder, backup);
+  const content = await readSecretContentField(founder, backup, readSecret);
+  if (!content.ok) return content;
+  const body = { ...toPrepareRestoreBody(founder, backup), ...content.value };
   const response = await founder.client.post(
     "/v1/restore/rehearsal-plan",
     body,

@@ -15,7 +15,7 @@ export interface RestoreDocumentComparison {
   /** The document in the backup. It is undefined if this release cannot parse it. */
   readonly before: Document | undefined;
   readonly after: Document;
-  /** The secret content of both documents. Unknown until the backup is uploaded. */
+  /** The secret content of both documents. */
   readonly contents?: Readonly<Record<"before" | "after", SecretContents>>;
   /**
    * The add-ons installed in the backed-up cluster. Another controller's document may have listed more of them than

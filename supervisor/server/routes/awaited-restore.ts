@@ -34,6 +34,11 @@ const storedSchema = z.strictObject({
   secrets: z.record(z.string(), z.string()).meta({ description: "its secrets, which are not stored" }),
 });
 
+const filesSchema = z.record(z.string(), z.string());
+const secretContentSchema = z.strictObject({ before: filesSchema, after: filesSchema }).optional().meta({
+  description: "the files of contentFrom and valuesFrom, from the backup and for the document; they are only compared",
+});
+
 const prepareSchema = z.strictObject({
   document: documentSchema,
   backup: z.strictObject({
@@ -52,6 +57,7 @@ const prepareSchema = z.strictObject({
     }),
     document: z.string().meta({ description: "the document in the backup" }),
   }),
+  secretContent: secretContentSchema,
   prefer: preferSchema,
 });
 
@@ -61,6 +67,7 @@ const rehearsalSchema = z.strictObject({
   backup: backupSchema.extend({
     manifest: backupSchema.shape.manifest.extend({ nodeAddresses: backupManifestSchema.shape.nodeAddresses }),
   }),
+  secretContent: secretContentSchema,
 });
 
 const refuse = (error: AppError, status: 404 | 409 | 503 = 409): ErrorResponse =>
@@ -108,7 +115,7 @@ export const AWAITED_RESTORE_ROUTES: readonly Route[] = [
     summary: "Make the first boot wait for a backup and restore it, instead of creating a cluster",
     query: [{ name: "dryRun", type: "boolean", description: "if true, only check that the backup fits the machine" }],
     schema: prepareSchema,
-    limitBytes: 2 * MAX_DOCUMENT_BODY_BYTES,
+    limitBytes: 4 * MAX_DOCUMENT_BODY_BYTES,
     run: (context) => runApiChangeExclusively(context.services, () => handlePrepare(context)),
   }),
   defineRouteWithBody({
@@ -118,7 +125,7 @@ export const AWAITED_RESTORE_ROUTES: readonly Route[] = [
     role: "admin",
     summary: "Check that a backup can be rehearsed on this machine, before it is installed or gets the backup",
     schema: rehearsalSchema,
-    limitBytes: 2 * MAX_DOCUMENT_BODY_BYTES,
+    limitBytes: 4 * MAX_DOCUMENT_BODY_BYTES,
     async run({ services, body, header }): Promise<RouteResult<"planRehearsal">> {
       const document = parseFirstDocument(services, body.document);
       if (!document.ok) return document.error;
@@ -150,13 +157,14 @@ async function openDestinations(
 
 async function handlePrepare({
   services,
-  body: { backup, prefer, document: text },
+  body,
   isDryRun,
   note,
   header,
 }: RouteContext<PrepareRestoreBody>): Promise<RouteResult<"prepareRestore">> {
   const { meta, operations } = services.state;
-  const document = parseFirstDocument(services, text);
+  const { backup } = body;
+  const document = parseFirstDocument(services, body.document);
   if (!document.ok) return document.error;
   const isAwaited = readAwaitedBackup(meta)?.sha256 === backup.sha256;
   // An earlier attempt may have left the data of another cluster, or of another backup.
@@ -166,7 +174,7 @@ async function handlePrepare({
       "the node has started its first boot without this backup; wait for its end, then run `cctl reset NODE`";
     return problem(409, message, { reason: "busy" });
   }
-  const preview = await previewRestore(services, document.value, { backup, prefer }, readK0sConsentHeader({ header }));
+  const preview = await previewRestore(services, document.value, body, readK0sConsentHeader({ header }));
   if (!preview.ok) return refuse(preview.error);
   if (isDryRun) return jsonResponse(200, preview.value);
   const alone = refuseIfStaleControllersReachable(preview.value.former.filter(({ isAnswering }) => isAnswering));
