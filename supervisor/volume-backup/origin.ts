@@ -23,6 +23,8 @@ const originSchema = z.object({
   at: z.string().optional(),
   /** The first boot that has restored the copy. */
   restoreId: z.string().optional(),
+  /** True if a rehearsal has found the data on the disk, so that its reset must not delete it. */
+  isKept: z.boolean().optional(),
   /** The UUID of the filesystem if the directory is a mount point, because this file is then on another disk. */
   filesystem: z.string().optional(),
 });

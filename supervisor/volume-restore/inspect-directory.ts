@@ -70,6 +70,9 @@ export async function compareWithDisk(
     ok(decideRestore({ target, clusterId, disk: state, copy: chosen, rivals, exclusion, prefer }));
   if (disk.state !== "data") return decide(disk);
   const { origin } = disk;
+  // An earlier attempt of this rehearsal has replaced the origin that let it keep the data.
+  if (origin?.isKept === true && isOwnWork(origin, identity) && prefer?.[target.name] === undefined)
+    return ok({ item: { ...target, action: "keep" } });
   // With `readable`, an earlier attempt may have passed over a damaged copy.
   const restored = (mode === "readable" ? copies : copies.slice(0, 1)).find(({ id }) => id === origin?.snapshot);
   if (restored !== undefined && isOwnWork(origin, identity)) return decide({ ...disk, proof: "restored" }, restored);

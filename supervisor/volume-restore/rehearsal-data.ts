@@ -8,11 +8,11 @@ import { readDataOrigin, toOriginPath } from "../volume-backup/origin.ts";
 import { stagingBeside } from "./put-in-place.ts";
 import { toVolumeTarget } from "./select.ts";
 
-/** What the machine held before the rehearsal has another origin, and stays. So does a directory of unknown origin. */
+/** What the machine held before the rehearsal stays. So does a directory of unknown origin. */
 export async function listRehearsalDirectories(
   host: Host,
   document: Document,
-  { copies }: RehearsalRecord,
+  { copies }: Pick<RehearsalRecord, "copies">,
 ): Promise<readonly RehearsalDirectory[]> {
   const directory = volumesDirectory(document);
   const names = directory === undefined ? undefined : await host.files.list(`${directory}/${DATA_ORIGIN_NAME}`);
@@ -22,7 +22,8 @@ export async function listRehearsalDirectories(
   ];
   const found: RehearsalDirectory[] = [];
   for (const { name, path } of targets) {
-    if ((await readDataOrigin(host, path))?.by !== "rehearsal") continue;
+    const origin = await readDataOrigin(host, path);
+    if (origin?.by !== "rehearsal" || origin.isKept === true) continue;
     // The origin goes last, so that an interrupted reset finds the directory again.
     found.push({ name, path, deletes: [path, stagingBeside(path), toOriginPath(path)] });
   }

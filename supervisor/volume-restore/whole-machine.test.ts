@@ -10,6 +10,7 @@ import { type DataOrigin, forgetDataOrigin, readDataOrigin, writeDataOrigin } fr
 import { planVolumeTask } from "../volume-backup/run-task.ts";
 import type { MachineRestoreRequest } from "./inspect-directory.ts";
 import { checkPromises, listPromises } from "./promises.ts";
+import { listRehearsalDirectories } from "./rehearsal-data.ts";
 import { executeMachineRestore, planMachineRestore } from "./whole-machine.ts";
 
 const SCOPE = { cluster: "corium", nodes: ["n1"], otherNodes: [], volumes: [FAKE_VOLUME] };
@@ -158,14 +159,29 @@ test("a first boot stops where it would do something else than the plan has said
   expect(checkPromises(toRestore, unwrap(await node.plan())).ok).toBe(true);
 });
 
-test("a rehearsal marks what it creates, and no longer vouches for what it finds", async () => {
-  const { host, execute } = await createSurvivor();
+test("a rehearsal marks what it creates and what it finds, and its reset deletes only the former", async () => {
+  const { host, state, execute } = await createSurvivor();
   const created = "/var/lib/volumes/pvc-2_shop_new";
   unwrap(await execute({ identity: { isRehearsal: true }, scope: { ...SCOPE, volumes: [FAKE_VOLUME, created] } }));
   expect([await readDataOrigin(host, FAKE_VOLUME), await readDataOrigin(host, created)]).toEqual([
-    undefined,
+    { by: "rehearsal", isKept: true },
     { by: "rehearsal" },
   ]);
+  const { document } = unwrap(planVolumeTask(state));
+  expect(await listRehearsalDirectories(host, document, {})).toMatchObject([{ path: created }]);
+});
+
+test("data without a copy that a rehearsal has kept is a conflict for every restore but that rehearsal", async () => {
+  const { host, execute, describe } = await createSurvivor();
+  const path = "/var/lib/volumes/pvc-2_shop_new";
+  host.put(`${path}/rows`, "1");
+  const [scope, identity] = [
+    { ...SCOPE, volumes: [path] },
+    { id: "first", isRehearsal: true },
+  ];
+  unwrap(await execute({ scope, identity }));
+  expect(await describe({ scope, identity })).toContain("shop/new: kept as it is");
+  expect(await describe({ scope, identity: { id: "second" } })).toMatch(/UNDECIDED[^]*REHEARSAL/);
 });
 
 test("a repeated first boot keeps the volume that it has created empty, although pods have written to it", async () => {

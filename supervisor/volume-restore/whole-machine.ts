@@ -142,7 +142,13 @@ async function recordOrigin(
     return forgotten;
   }
   // A rehearsal's pods will write to data that is not its own, and that its reset must not delete.
-  if (comparison === "chosen" || isRehearsal) return forgetDataOrigin(host, path);
+  if (isRehearsal) {
+    // The old origin must go even if the new one cannot be written.
+    const forgotten = await forgetDataOrigin(host, path);
+    await writeDataOrigin(host, path, { by: "rehearsal", restoreId: identity.id, isKept: true });
+    return forgotten;
+  }
+  if (comparison === "chosen") return forgetDataOrigin(host, path);
   if (comparison === "same" && snapshot !== undefined) await writeDataOrigin(host, path, toRestoredOrigin(snapshot));
   return ok(undefined);
 }
