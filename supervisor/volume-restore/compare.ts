@@ -154,7 +154,7 @@ function decideWithoutData(evidence: Evidence): Decision {
       ? [{ id: "file", description: "the document excludes it from backups, so no copy is restored" }]
       : []),
     ...listCopySides(copy, evidence, isUnread ? "; it replaces any data on the disk" : ""),
-    ...(isUnread && rivals ? [UNREAD_DISK_SIDE] : []),
+    ...(isUnread ? [UNREAD_DISK_SIDE] : []),
   ];
   const conflict = resolveConflict({ subject: target.name, sides }, prefer);
   if (conflict.chosen === undefined) return { conflict, item: { ...restored, comparison: "conflict" } };

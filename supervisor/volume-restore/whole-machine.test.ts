@@ -142,6 +142,14 @@ test("the plan promises nothing about a disk that is not mounted yet", async () 
   expect(await node.describe({ stage: "preview", prefer: { "shop/db": "backup" } })).toContain("REPLACING");
 });
 
+test("the conflict about an excluded claim offers the data on a disk that is not mounted yet", async () => {
+  const node = await createSurvivor();
+  const disks = [{ name: "data", device: { serial: "A" }, mountPoint: "/var/lib/volumes" }];
+  node.configure({ exclude: ["shop/db"] }, { disks });
+  expect(await node.describe({ stage: "preview" })).toMatch(/\nfile: .*\nbackup: .*\ndisk: the data on the disk/);
+  expect(await node.describe({ stage: "preview", prefer: { "shop/db": "disk" } })).toStartWith("shop/db: kept");
+});
+
 test("a first boot stops where it would do something else than the plan has said", async () => {
   const node = await createSurvivor();
   const listPlanned = async () => listPromises(unwrap(await node.plan({ stage: "preview" })).items);
