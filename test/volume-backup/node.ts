@@ -39,7 +39,7 @@ const print = (text: string): Promise<ExecResult> => execReal({ argv: ["echo", t
 const mounted: string[] = [];
 
 /** A tmpfs can be filled safely, and flushing it does not wait for the writes of other tests. */
-function mountTemporaryDisk(): string {
+export function mountTemporaryDisk(): string {
   const path = mkdtempSync("/mnt/corium-test-");
   execFileSync("mount", ["-t", "tmpfs", "-o", "size=200m", "tmpfs", path]);
   mounted.push(path);
