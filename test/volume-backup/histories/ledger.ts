@@ -19,7 +19,6 @@ export const EMPTY: Version = { changes: [] };
 export interface Copy {
   readonly path: string;
   readonly version: Version;
-  readonly machine: string;
   isGood: boolean;
 }
 
@@ -38,14 +37,14 @@ export function createLedger() {
     find,
     listCopies: (path: string): readonly Copy[] => [...copies.values()].filter((it) => it.isGood && it.path === path),
     /** Records a call to restic. `versions` is what the machine's disk holds. */
-    record({ argv }: ExecRequest, result: ExecResult, machine: string, versions: ReadonlyMap<string, Version>): void {
+    record({ argv }: ExecRequest, result: ExecResult, versions: ReadonlyMap<string, Version>): void {
       if (result.exitCode !== 0) return;
       const [command, ...operands] = argv.slice(1).filter((word) => !word.startsWith("-"));
       const [operand = ""] = operands;
       const version = versions.get(operand);
       const created = /"snapshot_id":"(\w+)"/.exec(result.stdout)?.[1];
       if (command === "backup" && created !== undefined && version !== undefined)
-        copies.set(shorten(created), { path: operand, version, machine, isGood: false });
+        copies.set(shorten(created), { path: operand, version, isGood: false });
       const tagged = command === "tag" && argv.includes("--add=good") ? find(operand) : undefined;
       if (tagged !== undefined) tagged.isGood = true;
       if (command === "forget") for (const id of operands) copies.delete(toKey(id));

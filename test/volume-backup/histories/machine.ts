@@ -1,5 +1,6 @@
 /** A machine of a history: the node's own API and steps, on a system disk in memory and a data disk of the lab. */
 import type { VolumeCopySelection } from "../../../api/volume-backup.ts";
+import { DATA_ORIGIN_NAME } from "../../../k0s/volumes/model.ts";
 import { formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import { isAtOrBelow, nodePaths } from "../../../lib/core/paths.ts";
 import type { Exec, Host } from "../../../lib/core/ports.ts";
@@ -34,6 +35,8 @@ export interface Disk {
   readonly versions: Map<string, Version>;
   /** True if the last machine that had the disk has finished a backup. */
   isBackedUp?: boolean;
+  /** True if the power failed between a copy and the note of it on this disk, which then looks like an earlier state. */
+  hasUnnotedCopy?: boolean;
 }
 
 export const createDisk = ({ lab }: World): Disk => ({ filesystem: lab.createFilesystem(), versions: new Map() });
@@ -61,8 +64,8 @@ export async function createMachine(world: World, hostname: string, disk: Disk) 
     mounted.attach(world.nowMs);
     return mounted;
   }
-  function countCall(): void {
-    if ((callsLeft -= 1) <= 0) throw new Killed();
+  function countCall(target: unknown): void {
+    if ((callsLeft -= 1) <= 0) throw new Killed(String(target));
   }
   const isInLab = (path: unknown): boolean => typeof path === "string" && isAtOrBelow(path, lab.root);
   const routeByPath = <Port extends "files" | "large">(port: Port): Host[Port] =>
@@ -70,7 +73,7 @@ export async function createMachine(world: World, hostname: string, disk: Disk) 
       get:
         (_, method) =>
         async (...args: unknown[]) => {
-          if (method === "write" || method === "rename") countCall();
+          if (method === "write" || method === "rename") countCall(args[0]);
           return Reflect.apply(
             Reflect.get((isInLab(args[0]) ? attach() : system)[port], method) as () => void,
             {},
@@ -79,12 +82,12 @@ export async function createMachine(world: World, hostname: string, disk: Disk) 
         },
     });
   const exec: Exec = async (request) => {
-    countCall();
+    countCall(request.argv[0]);
     const [program, ...words] = request.argv;
     const paths = words.filter((word) => word.startsWith("/"));
     if (program !== "restic" && (paths.length === 0 || !paths.every(isInLab))) return system.exec(request);
     const result = await attach().exec(request);
-    if (program === "restic") ledger.record(request, result, name, disk.versions);
+    if (program === "restic") ledger.record(request, result, disk.versions);
     return result;
   };
   const sleep: Host["clock"]["sleep"] = async (ms, signal) => {
@@ -145,7 +148,12 @@ export async function createMachine(world: World, hostname: string, disk: Disk) 
     backUp: (killedAtCall = Infinity, copy?: VolumeCopySelection): Promise<string> =>
       runUntilCall(killedAtCall, async () => {
         const request = { task: copy ? "copy" : "backup", copy, id: random.uuid() } as const;
-        const result = await runVolumeTask({ ...ports, signal: new AbortController().signal }, request);
+        const { signal } = new AbortController();
+        const result = await runVolumeTask({ ...ports, signal }, request).catch((thrown: unknown) => {
+          if (thrown instanceof Killed && thrown.message.includes(DATA_ORIGIN_NAME)) disk.hasUnnotedCopy = true;
+          throw thrown;
+        });
+        if (result.ok && copy === undefined) disk.hasUnnotedCopy = false;
         return result.ok ? "ok" : formatErrorOnOneLine(result.error);
       }),
     /** Runs `cctl reset --destroy-cluster`, and returns its last line if it fails. */

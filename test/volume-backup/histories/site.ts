@@ -125,7 +125,8 @@ export async function createSite(world: World, site: string) {
       const isAdopted =
         held?.owner !== REHEARSAL && !onto.disk.isBackedUp && copies.every(({ version }) => version.owner !== cluster);
       const disk = held && isAdopted ? { ...held, owner: cluster } : (held ?? (isPresent ? EMPTY : undefined));
-      const isInDoubt = copies.length > 0 && (hasRival || (isDocumentStale && name === "shop/db"));
+      const doubts = [hasRival, onto.disk.hasUnnotedCopy, isDocumentStale && name === "shop/db"];
+      const isInDoubt = copies.length > 0 && doubts.includes(true);
       return { name, path, cluster, truth: machine.disk.versions.get(path) ?? EMPTY, disk, copies, isInDoubt };
     }
     return Promise.all([describe("shop/db", db), describe("shop/cache", claims[1]), describe(uploads, uploads)]);
