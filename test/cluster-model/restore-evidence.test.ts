@@ -62,6 +62,19 @@ describe("the backup must be named", () => {
     expect(await expectRestore(site, RESTORE, own)).toContain("not used: another cluster with these names");
   });
 
+  test("if the store has a cluster with this name and endpoint whose backups began after the last one", async () => {
+    const site = await createRunningCluster({});
+    const [own, later] = [await backUpAt(site, -50), await backUpAt(site, -2, { cluster: OTHER_CLUSTER })];
+    const { endpoint } = JSON.parse(site.operator.text(`${STORE}/clusters/shop.json`) ?? "");
+    const machines = { m1: { address: "10.7.0.1", fingerprint: "other" } };
+    const record = { clusterId: OTHER_CLUSTER.id, endpoint, machines };
+    site.operator.put(`${STORE}/clusters/shop@2.json`, JSON.stringify(record));
+    wipeController(site);
+    await expectRefusal(site, RESTORE, "the cluster file may be out of date", `--backup ${own}`, `--backup ${later}`);
+    await backUpAt(site, -60, { cluster: OTHER_CLUSTER, hostname: "m1" });
+    await expectRestore(site, RESTORE, own);
+  });
+
   test("if it is not of the cluster that the store has with this name and endpoint", async () => {
     const site = await createRunningCluster({});
     const other = await backUpAt(site, -2, { cluster: OTHER_CLUSTER });

@@ -100,12 +100,20 @@ function checkIdentity(
     .flatMap(listLastBackups)
     .filter((each) => !isOfAny([clusterId, ...otherIds], each));
   const isNewer = ({ atMs }: Group[number]): boolean => last.some((each) => atMs > each.atMs);
-  const newer = namesakes.filter((each) => namesakes.some((one) => one.clusterId === each.clusterId && isNewer(one)));
+  // An old file still matches the record of a cluster that was given up. Two sites would have backups side by side.
+  const successors = groupByCluster(backups)
+    .filter((group) => group.every((each) => isOfAny(likelyIds, each) && !isOfAny([clusterId], each) && isNewer(each)))
+    .flatMap(listLastBackups);
+  const newer = [
+    ...successors,
+    ...namesakes.filter((each) => namesakes.some((one) => one.clusterId === each.clusterId && isNewer(one))),
+  ];
   if (newer.length === 0)
     return ok(
       namesakes.map((each) => `not used: another cluster with these names was last backed up by ${describe(each)}`),
     );
-  return refuseToChoose("your store may be out of date: another cluster with these names has a newer backup", [
+  const stale = successors.length === 0 ? "your store" : "the cluster file";
+  return refuseToChoose(`${stale} may be out of date: another cluster with these names has a newer backup`, [
     ...last.map((each) => [each.file.stored, `made by ${describe(each)}, the cluster in your store`] as const),
     ...newer.map(
       (each) =>
