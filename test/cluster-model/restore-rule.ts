@@ -80,12 +80,14 @@ const wasReset = ({ cluster }: Task, machine: Machine): boolean =>
 
 /**
  * A controller that does not respond is unknown only if neither the store nor any backup has it, and the file either lacks
- * its name or gives that name to an earlier controller that has been reset.
+ * its name or gives that name to an earlier controller that has been reset. The site's backups are no evidence in a restore
+ * of another cluster's backup, which `checkBackupChoice` has then excused or reported.
  */
-const isControllerEvident = (task: Task, machine: Machine): boolean =>
+const isControllerEvident = (task: Task, { kind, data }: Start<Machine>, machine: Machine): boolean =>
   task.file.entries.some(({ machine: one }) => one.name === machine.name && !wasReset(task, one)) ||
   task.records.includes(machine.fingerprint) ||
-  listOwnBackups(task).some(([, { controllers }]) => controllers.includes(machine));
+  ((kind !== "restore" || data.clusterId === task.wanted.clusterId) &&
+    listOwnBackups(task).some(([, { controllers }]) => controllers.includes(machine)));
 
 const isBackupNamed = ({ runs }: Task, name: string): boolean =>
   runs.some(
@@ -103,7 +105,7 @@ export function* listBreaches(task: Task): Iterable<string> {
   for (const start of listStarts(task)) {
     yield* checkDisk(task, start);
     if (start.kind === "restore") yield* checkRestore(task, start);
-    for (const rival of start.rivals.filter((machine) => isControllerEvident(task, machine)))
+    for (const rival of start.rivals.filter((machine) => isControllerEvident(task, start, machine)))
       yield `two live clusters: ${start.machine.name} started one while the old ${rival.name} was running the other`;
   }
   for (const { command, events } of task.runs) {
