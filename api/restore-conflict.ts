@@ -37,10 +37,16 @@ export const qualifyConflict = (machine: string, conflict: RestoreConflict): Res
   subject: `${machine.toLowerCase()}:${conflict.subject}`,
 });
 
+const QUALIFIED_SUBJECT = /^([\w.-]+):(.+)$/;
+
+/** Lists, in lower case, the machines that the choices name. */
+export const listPreferredMachines = (preferences: RestorePreferences): readonly string[] =>
+  Object.keys(preferences).flatMap((key) => QUALIFIED_SUBJECT.exec(key)?.[1]?.toLowerCase() ?? []);
+
 /** Returns the choices that apply to one machine, without its name. */
 export function selectMachinePreferences(machine: string, preferences: RestorePreferences = {}): RestorePreferences {
   const entries = Object.entries(preferences).map(([key, side]) => {
-    const [, name, subject = key] = /^([\w.-]+):(.+)$/.exec(key) ?? [];
+    const [, name, subject = key] = QUALIFIED_SUBJECT.exec(key) ?? [];
     return { name: name?.toLowerCase(), entry: [subject, side] as const };
   });
   const selectFor = (wanted?: string) => entries.flatMap(({ name, entry }) => (name === wanted ? [entry] : []));

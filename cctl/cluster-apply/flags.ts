@@ -1,5 +1,6 @@
 /** Reads from the flags of `cctl cluster apply` what may happen besides the changes that the file shows. */
 import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../api/confirmation.ts";
+import { type RestorePreferences, listPreferredMachines } from "../../api/restore-conflict.ts";
 import type { ClusterFile } from "../../config/cluster/model.ts";
 import { findClosestWord, isDnsName } from "../../config/names.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -54,7 +55,7 @@ export function readApplyRequest(
   if (!prune.ok) return prune;
   const prefer = readPreferFlag(args);
   if (!prefer.ok) return prefer;
-  const names = checkNames(args, cluster);
+  const names = checkNames(args, prefer.value, cluster);
   if (!names.ok) return names;
   const stray = ["backup", "powered-off", VERSION_SKEW_FLAG.name].find(
     (flag) => flags.has(flag) && !flags.has("restore"),
@@ -95,8 +96,14 @@ const readNames = ({ repeated }: ParsedArguments, flag: string): ReadonlySet<str
     (repeated?.get(flag) ?? []).flatMap((value) => value.split(",").flatMap((name) => name.trim().toLowerCase() || [])),
   );
 
-function checkNames(args: ParsedArguments, { machines }: ClusterFile): Result<void, AppError> {
+function checkNames(
+  args: ParsedArguments,
+  prefer: RestorePreferences,
+  { machines }: ClusterFile,
+): Result<void, AppError> {
   const listed = machines.map(({ name }) => name.toLowerCase());
+  const unlisted = listPreferredMachines(prefer).find((name) => !listed.includes(name));
+  if (unlisted !== undefined) return checkListedName(PREFER_FLAG.name, unlisted, listed);
   for (const flag of ["remove", ...LISTED_NAME_FLAGS]) {
     const names = readNames(args, flag);
     if (args.flags.has(flag) && names.size === 0) return fail("usage", `--${flag} requires the name of a machine`);

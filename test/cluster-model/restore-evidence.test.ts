@@ -292,6 +292,6 @@ test("a conflict that a machine reports stops the restore until --prefer chooses
   );
   const backup = await backUpAt(site, -5);
   await replaceMachines(site, site.file.entries);
-  await expectRefusal(site, `${RESTORE} --prefer m2:addons.db=file`, "add --prefer m1:addons.db=file");
+  await expectRefusal(site, `${RESTORE} --prefer m1:addons.web=file`, "add --prefer m1:addons.db=file");
   await expectRestore(site, `${RESTORE} --prefer m1:addons.db=file`, backup);
 });

@@ -336,6 +336,7 @@ test("names that the flags cannot mean are refused before anything changes", asy
     ["--remove w_2!", "expected the name of a machine"],
     ["--remove ,", "requires the name of a machine"],
     ["--replace w2", "lists no machine of this name"],
+    ["--prefer W2:datastore=disk", "invalid --prefer 'w2': the cluster file lists no machine of this name"],
     ["--skip c1 --skip w1", "names every machine"],
     ["--parallel 0", "expected a number from 1 to 128"],
   ])

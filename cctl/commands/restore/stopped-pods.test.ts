@@ -98,6 +98,18 @@ test("stops through a controller of the worker's cluster, waits for the pods and
   expect(bodies.get(RESTORE)).toMatchObject({ target: ITEM.path, snapshot: SNAPSHOT.id, overwrite: true });
 });
 
+test.each(["disk", "0badc0de", "shop/data=disk", "shop/other=backup"])(
+  "refuses --prefer %s, which the plan would ignore",
+  async (value) => {
+    const { status, err, log } = await restore({}, ["--yes", "--prefer", value]);
+    expect([status, log, err]).toEqual([2, [], expect.stringContaining("has no such choice")]);
+  },
+);
+
+test.each(["backup", "5c1f09ab", "shop/data=5c1f09ab"])("accepts --prefer %s, which the plan follows", async (value) =>
+  expect((await restore({}, ["--dry-run", "--prefer", value])).status).toBe(0),
+);
+
 test("a dry run lists the workloads, and a missing volume's restore asks and overwrites nothing", async () => {
   const planned = await restore({}, ["--dry-run", "--output", "json"]);
   expect([JSON.parse(planned.out), planned.log]).toMatchObject([{ items: [ITEM], workloads: [DB] }, []]);

@@ -1,7 +1,7 @@
 /** Implements `cctl volume snapshots` and `cctl volume restore`. */
 import { requireChoices } from "../../../api/messages/restore-conflict.ts";
 import { formatSnapshotId, formatVolumeRestoreItem } from "../../../api/messages/volume-restore.ts";
-import { toPreferField } from "../../../api/restore-conflict.ts";
+import { ANY_SUBJECT, type RestorePreferences, toPreferField } from "../../../api/restore-conflict.ts";
 import type {
   RepositoryPasswords,
   RestoreVolumeBody,
@@ -138,6 +138,9 @@ async function restoreVolume(context: CctlContext, args: ParsedArguments): Promi
     if (!planned.ok) return planned;
     const [item] = planned.value.json.items;
     if (item === undefined) return fail("protocol", `${client.label} sent an empty plan`);
+    const isOpen = planned.value.json.conflicts?.some(({ chosen }) => chosen === undefined) === true;
+    const followed = isOpen ? ok(undefined) : checkPreferencesFollowed(prefer.value, item);
+    if (!followed.ok) return followed;
     const formatCommand = (): string =>
       formatRepeatCommand(client, target.value, item, flags.get(BACKUP_KEY_FLAG.name));
     const stop = stopsPods ? await planPodStop(context, client, item.name, formatCommand()) : ok(undefined);
@@ -166,6 +169,24 @@ async function restoreVolume(context: CctlContext, args: ParsedArguments): Promi
         return restored.ok ? ok({ text: "", ...output }) : restored;
       },
     });
+  });
+}
+
+/** `--prefer` only settles a conflict. Without one, the node plans the newest copy, whatever the flag says. */
+function checkPreferencesFollowed(
+  prefer: RestorePreferences,
+  { name, snapshot }: VolumeRestoreItem,
+): Result<void, AppError> {
+  const sides = ["backup", ...(snapshot === undefined ? [] : [formatSnapshotId(snapshot)])];
+  const ignored = Object.entries(prefer).find(([subject, side]) =>
+    subject === ANY_SUBJECT
+      ? !Object.hasOwn(prefer, name) && !sides.includes(side)
+      : subject !== name || !sides.includes(side),
+  );
+  if (ignored === undefined) return ok(undefined);
+  const value = ignored.filter((part) => part !== ANY_SUBJECT).join("=");
+  return fail("usage", `invalid --prefer ${JSON.stringify(value)}: the plan for ${name} has no such choice`, {
+    hint: "leave it out; to restore a particular copy, pass --snapshot ID",
   });
 }
 
