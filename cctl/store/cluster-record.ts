@@ -53,6 +53,8 @@ export interface ClusterRecord {
   readonly endpoint?: string | null;
   /** The file's `hub.network`. */
   readonly hubNetwork?: string | undefined;
+  /** Where the founder of the latest confirmed plan stores its backups, as `s3://BUCKET/FOLDER`. */
+  readonly bucket?: string | undefined;
   /** The founder of the latest confirmed plan. */
   readonly founder?: string;
   readonly foundingMachine?: FoundingMachine;
@@ -75,6 +77,7 @@ const recordSchema = z.looseObject({
   clusterId: optionalText,
   endpoint: z.string().nullish(),
   hubNetwork: optionalText,
+  bucket: optionalText,
   founder: optionalText,
   foundingMachine: z
     .looseObject({ name: z.string(), fingerprint: z.string(), address: optionalText, mac: optionalText })

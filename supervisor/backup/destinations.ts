@@ -1,4 +1,5 @@
 /** Implements the backup destinations: local directories, an S3 bucket and another node. */
+import { formatBucketUrl } from "../../config/bucket-url.ts";
 import { parseBackupFileName } from "../../lib/archive/names.ts";
 import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
@@ -170,7 +171,7 @@ export function createBucketDestination(ports: BackupDependencies, document: Doc
     return bucket.ok ? work(bucket.value) : bucket;
   };
   return {
-    name: `s3://${s3.bucket}/${s3.folder ?? ""}`,
+    name: formatBucketUrl(s3),
     async list() {
       const listed = await withBucket((bucket) => bucket.list(`${prefix}corium-`, REMOTE_BACKUP_REQUEST_TIMEOUT_MS));
       if (!listed.ok) return listed;

@@ -23,6 +23,7 @@ export interface ClusterFile {
   addonVersion?: string;
   /** The public key to which the controllers encrypt their backups, if they make any. */
   backupRecipient?: string;
+  backupFolder?: string;
   /** How often each setting has been edited. */
   readonly revisions: Record<(typeof SETTINGS)[number], number>;
 }
@@ -58,7 +59,13 @@ export function writeClusterFile({ operator }: Site, file: ClusterFile): void {
   const ha = { enabled: true, virtualIP: "10.0.0.50/24" };
   const repository = { name: "depot", url: "https://charts.example.net" };
   const addons = [{ name: "web", chart: "depot/web", version: file.addonVersion, namespace: "web", repository }];
-  const s3 = { endpoint: "https://s3.test", bucket: "shop", accessKeyId: "id", secretAccessKey: "key" };
+  const s3 = {
+    endpoint: "https://s3.test",
+    bucket: "shop",
+    folder: file.backupFolder,
+    accessKeyId: "id",
+    secretAccessKey: "key",
+  };
   const backup = file.backupRecipient && { backup: { enabled: true, recipients: [file.backupRecipient], s3 } };
   const devices = ["/dev/disk/by-id/ata-A", "/dev/disk/by-id/ata-B"];
   const raid = [{ name: "k0s", level: 1, devices, mountPoint: "/var/lib/k0s" }];

@@ -75,6 +75,17 @@ describe("the backup must be named", () => {
     await expectRestore(site, RESTORE, own);
   });
 
+  test("if the file has another bucket than the one that was applied last", async () => {
+    const site = await createRunningCluster({});
+    const own = await backUpAt(site, -50);
+    site.file.backupFolder = "new";
+    expect((await site.apply("")).status).toBe(0);
+    delete site.file.backupFolder;
+    wipeController(site);
+    await expectRefusal(site, RESTORE, "the cluster backs up to s3://shop/new", `--backup ${own}`);
+    await expectRestore(site, `${RESTORE} --backup ${own}`, own);
+  });
+
   test("if it is not of the cluster that the store has with this name and endpoint", async () => {
     const site = await createRunningCluster({});
     const other = await backUpAt(site, -2, { cluster: OTHER_CLUSTER });

@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import { basename } from "node:path";
 import type { StoredBackup } from "../../../api/backup.ts";
+import { formatBucketUrl } from "../../../config/bucket-url.ts";
 import { isControllerMachine } from "../../../config/cluster/model.ts";
 import { secretNameFromPath } from "../../../config/secret-files.ts";
 import { decryptAgeStream } from "../../../lib/archive/age.ts";
@@ -62,6 +63,23 @@ function identifyCluster({ cluster, record }: ApplySession, { machines }: Search
 const findBackupName = ({ request }: ApplySession, { founder }: Search): string | undefined =>
   request.restore?.backup ?? founder.status.restore?.backup;
 
+/** A file from the safe may name a bucket that the cluster has since left, and whose last backup then seems the newest. */
+function checkRecordedBucket(
+  session: ApplySession,
+  search: Search,
+  backup: Pick<CheckedBackup, "name" | "place" | "manifest">,
+): Known<void> {
+  const [{ record }, s3] = [session, search.founder.document.backup?.s3];
+  const records = [record.get(), ...record.listOthers().map((other) => other.record)];
+  const bucket = records.find(({ clusterId }) => clusterId === backup.manifest.cluster.id)?.bucket;
+  if (bucket === undefined || bucket === (s3 && formatBucketUrl(s3)) || findBackupName(session, search) !== undefined)
+    return ok(undefined);
+  return refuseToChoose(
+    `the cluster file may be out of date: your store says that the cluster backs up to ${bucket}; to restore from there, correct backup.s3`,
+    [[backup, `made at ${backup.manifest.at}, the newest at the file's destinations`]],
+  );
+}
+
 export async function findNewestGoodBackup(session: ApplySession, search: Search): Promise<Known<CheckedBackup>> {
   const choice = await listCandidates(session, search);
   if (!choice.ok) return choice;
@@ -87,6 +105,8 @@ export async function findNewestGoodBackup(session: ApplySession, search: Search
     }
     const current = checkBackupNotSuperseded(checked.value, rivals);
     if (!current.ok) return current;
+    const bucket = checkRecordedBucket(session, search, checked.value);
+    if (!bucket.ok) return bucket;
     const { clusterId } = identifyCluster(session, search);
     const warnings = [
       ...damaged.map((error) => `passed over: ${formatErrorOnOneLine(error)}`),

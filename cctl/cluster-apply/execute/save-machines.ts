@@ -1,4 +1,5 @@
 /** Saves the machines of a plan in the local node list and in the cluster's record. */
+import { formatBucketUrl } from "../../../config/bucket-url.ts";
 import { isInHubNetwork } from "../../../config/cluster/hub.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { formatNodeAddress } from "../../../lib/core/node-address.ts";
@@ -142,7 +143,9 @@ function saveRecord(session: ApplySession, plan: ClusterPlan): Promise<Result<un
   });
   const founder =
     plan.founder ?? machines.find((one) => isController(one) && one.document.join === undefined)?.machine.name;
+  const document = machines.find(({ machine }) => machine.name === founder)?.document;
   return record.save(entries, {
+    ...(document && { bucket: document.backup?.s3 && formatBucketUrl(document.backup.s3) }),
     endpoint: findEndpoint(cluster) ?? null,
     ...(plan.restore && { clusterId: plan.restore.backup.manifest.cluster.id }),
     ...(founder && { founder }),

@@ -117,6 +117,17 @@ const backingUp = (volumes?: object, secretAccessKey = "first-secret") => ({
   },
 });
 
+test("needs a choice if the document would take the volumes from another destination", () => {
+  const before = backingUp({});
+  const withBucket = (s3: object) => ({ ...before, backup: { ...before.backup, s3: { ...before.backup.s3, ...s3 } } });
+  for (const moved of [{ folder: "old" }, { bucket: "old" }])
+    expect(compare(before, withBucket(moved)).conflicts).toMatchObject([{ subject: "backup.s3" }]);
+  expect(compare(before, backingUp({ path: "/srv/old" })).conflicts).toMatchObject([
+    { subject: "backup.volumes.path" },
+  ]);
+  expect(compare(before, withBucket({ endpoint: "https://nearer.test" })).conflicts).toEqual([]);
+});
+
 test("needs a choice if the document would leave copies unrestored", () => {
   const before = backingUp({ directories: ["/var/lib/shop"] });
   expect(compare(before, backingUp()).conflicts).toMatchObject([{ subject: "backup.volumes" }]);

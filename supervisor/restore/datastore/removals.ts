@@ -9,7 +9,13 @@ import { buildClusterConfig } from "../../../k0s/cluster-config.ts";
 import { hasUnknownContent, type SecretContents, valuesFromField } from "../../../config/secret-content.ts";
 import { parseManifestObjects, formatObjectName } from "../../../k0s/objects/batch.ts";
 import { VOLUMES_STACK, listManifestStacks } from "../../../k0s/volumes/render.ts";
-import { createDocumentConflict, findUnrestoredVolumes, isDowngrade, listDocumentChanges } from "./stale-document.ts";
+import {
+  createDocumentConflict,
+  findOtherVolumeDestination,
+  findUnrestoredVolumes,
+  isDowngrade,
+  listDocumentChanges,
+} from "./stale-document.ts";
 
 export interface RestoreDocumentComparison {
   /** The document in the backup. It is undefined if this release cannot parse it. */
@@ -155,7 +161,12 @@ export function listResourcesLostByRestore(comparison: RestoreDocumentComparison
   return {
     lost: [...unknown, ...addons.lost, ...stacks.lost, ...componentRemovals(comparison)],
     warnings: stacks.warnings,
-    conflicts: [...addons.conflicts, ...stacks.conflicts, ...findUnrestoredVolumes(before, after)],
+    conflicts: [
+      ...addons.conflicts,
+      ...stacks.conflicts,
+      ...findUnrestoredVolumes(before, after),
+      ...findOtherVolumeDestination(before, after),
+    ],
     documentChanges: listDocumentChanges(before, after),
   };
 }

@@ -1,5 +1,6 @@
 /** Compares the document of a new machine with the backup's, because the one in the safe may be older. This file is pure. */
 import type { RestoreConflict } from "../../../api/restore-conflict.ts";
+import { formatBucketUrl } from "../../../config/bucket-url.ts";
 import type { Document } from "../../../config/document.ts";
 import { diffDocuments } from "../../../diff/classify.ts";
 import { SECRET_FINGERPRINT_PREFIX } from "../../../diff/fingerprint.ts";
@@ -35,6 +36,25 @@ export function findUnrestoredVolumes(before: Document | undefined, after: Docum
       field,
       `the copies of ${what} are NOT restored`,
       `the cluster made copies of ${what}`,
+      `take ${field} from the backup's document`,
+    ),
+  ];
+}
+
+function findVolumeDestination({ backup }: Partial<Document> = {}): string | undefined {
+  return backup?.volumes && (backup.volumes.path ?? (backup.s3 && formatBucketUrl(backup.s3)));
+}
+
+/** A destination that the cluster has left still holds copies, which end at the move. */
+export function findOtherVolumeDestination(before: Document | undefined, after: Document): readonly RestoreConflict[] {
+  const [old, wanted] = [findVolumeDestination(before), findVolumeDestination(after)];
+  if (old === undefined || wanted === undefined || old === wanted) return [];
+  const field = [old, wanted].some((each) => each.startsWith("/")) ? "backup.volumes.path" : "backup.s3";
+  return [
+    createDocumentConflict(
+      field,
+      `the volumes come from ${wanted}, whose copies may be OLDER`,
+      `the cluster copied its volumes to ${old}`,
       `take ${field} from the backup's document`,
     ),
   ];
