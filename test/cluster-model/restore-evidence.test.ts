@@ -51,6 +51,18 @@ describe("the backup must be named", () => {
     await expectRestore(site, `${RESTORE} --backup ${own}`, own);
   });
 
+  test("if such a cluster made all its backups before a late one of the store's", async () => {
+    const site = await createRunningCluster({});
+    await backUpAt(site, -9600);
+    await backUpAt(site, -50, { cluster: OTHER_CLUSTER });
+    const [other, late] = [await backUpAt(site, -26, { cluster: OTHER_CLUSTER }), await backUpAt(site, -2)];
+    wipeController(site);
+    await expectRefusal(site, RESTORE, "your store may be out of date", `--backup ${late}`, `--backup ${other}`);
+    // Backups side by side show two sites.
+    await backUpAt(site, -9700, { cluster: OTHER_CLUSTER, hostname: "m1" });
+    await expectRestore(site, RESTORE, late);
+  });
+
   test("but not if the store knows that cluster as another site, or if its backups are older", async () => {
     const site = await createRunningCluster({});
     const own = await backUpAt(site, -5);

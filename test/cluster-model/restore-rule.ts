@@ -61,10 +61,17 @@ export const isOlderVersion = (version: string | undefined, other: string | unde
 
 const listRecordedIds = ({ records }: Task): readonly string[] => records.match(/(?<="clusterId": ")\w+/g) ?? [];
 
+/** True if one cluster made all of its several backups during a pause of an older one. */
+function fillsPause({ cluster }: Task, laterId: string, olderId: string): boolean {
+  const marks = { [laterId]: "L", [olderId]: "O" };
+  return /^O+LL+O*$/.test([...cluster.ledger.backups.values()].map(({ clusterId }) => marks[clusterId] ?? "").join(""));
+}
+
 /**
  * Another cluster's backup cannot be told from the site's own if no machine of the site responds, the store has either
  * that cluster or none, and no backup of the site has the name of a machine in the file. If the store has that cluster, only
  * backups after the taken one count, because earlier ones are what a cluster that was created again leaves behind.
+ * Earlier ones count too if they fill a pause of that cluster.
  */
 function isForeignDataEvident(task: Task, taken: Data): boolean {
   const recorded = listRecordedIds(task);
@@ -72,7 +79,8 @@ function isForeignDataEvident(task: Task, taken: Data): boolean {
   const takenAtMs = [...task.cluster.ledger.backups.values()].find((backup) => backup === taken)?.atMs ?? -Infinity;
   const own = listOwnBackups(task).map(([, backup]) => backup);
   const isNamesake = own.some(({ maker }) => task.file.entries.some(({ machine }) => machine.name === maker));
-  return isNamesake && own.some(({ atMs }) => recorded.length === 0 || atMs > takenAtMs);
+  const isLater = own.some(({ atMs }) => recorded.length === 0 || atMs > takenAtMs);
+  return isNamesake && (isLater || fillsPause(task, task.wanted.clusterId, taken.clusterId));
 }
 
 const wasReset = ({ cluster }: Task, machine: Machine): boolean =>
@@ -156,6 +164,7 @@ export function doesEvidenceAgree(task: Task): boolean {
   if (last?.clusterId !== wanted.clusterId || last.isStale || disks.size > 0) return false;
   if (isOlderVersion(file.addonVersion, last.addonVersion)) return false;
   if (hasSurvivor) return true;
+  if (backups.some(({ clusterId }) => fillsPause(task, clusterId, wanted.clusterId))) return false;
   if (listRecordedIds(task).some((id) => id !== wanted.clusterId)) return false;
   const isRecorded = file.entries.some(({ machine }) => records.includes(`"${machine.host}"`));
   return isRecorded || backups.every(({ clusterId }) => clusterId === wanted.clusterId);

@@ -76,6 +76,13 @@ function listLastBackups(group: Group): Group {
 const isOfAny = (ids: readonly string[], { clusterId }: Group[number]): boolean =>
   ids.some((id) => toBackupClusterId(id) === clusterId);
 
+/** True if `other` made all of its several backups while `own` paused, as when a machine of `own` was switched on again. */
+function fillsPause(other: Group, own: Group): boolean {
+  const times = other.map(({ atMs }) => atMs).toSorted((a, b) => a - b);
+  const [first = 0, last = 0] = [times[0], times.at(-1)];
+  return first < last && own.some(({ atMs }) => atMs < first) && own.every(({ atMs }) => atMs < first || atMs > last);
+}
+
 /** Checks the newest backup of the cluster that was found against the store and the other clusters at the destination. */
 function checkIdentity(
   own: Group,
@@ -96,24 +103,26 @@ function checkIdentity(
           last.map((each) => [each.file.stored, `made by ${describe(each)}, which may be ANOTHER SITE`]),
         );
   }
-  const namesakes = listClustersOfFile(backups, { clusterId: undefined, controllers })
-    .flatMap(listLastBackups)
-    .filter((each) => !isOfAny([clusterId, ...otherIds], each));
+  const namesakes = listClustersOfFile(backups, { clusterId: undefined, controllers }).filter(
+    (group) => !group.some((each) => isOfAny([clusterId, ...otherIds], each)),
+  );
   const isNewer = ({ atMs }: Group[number]): boolean => last.some((each) => atMs > each.atMs);
   // An old file still matches the record of a cluster that was given up. Two sites would have backups side by side.
   const successors = groupByCluster(backups)
-    .filter((group) => group.every((each) => isOfAny(likelyIds, each) && !isOfAny([clusterId], each) && isNewer(each)))
-    .flatMap(listLastBackups);
+    .filter((group) => group.every((each) => isOfAny(likelyIds, each) && !isOfAny([clusterId], each)))
+    .filter((group) => group.every(isNewer) || fillsPause(group, own));
   const newer = [
     ...successors,
-    ...namesakes.filter((each) => namesakes.some((one) => one.clusterId === each.clusterId && isNewer(one))),
-  ];
+    ...namesakes.filter((group) => listLastBackups(group).some(isNewer) || fillsPause(group, own)),
+  ].flatMap(listLastBackups);
   if (newer.length === 0)
     return ok(
-      namesakes.map((each) => `not used: another cluster with these names was last backed up by ${describe(each)}`),
+      namesakes
+        .flatMap(listLastBackups)
+        .map((each) => `not used: another cluster with these names was last backed up by ${describe(each)}`),
     );
   const stale = successors.length === 0 ? "your store" : "the cluster file";
-  return refuseToChoose(`${stale} may be out of date: another cluster with these names has a newer backup`, [
+  return refuseToChoose(`${stale} may be out of date: another cluster with these names may have newer data`, [
     ...last.map((each) => [each.file.stored, `made by ${describe(each)}, the cluster in your store`] as const),
     ...newer.map(
       (each) =>
