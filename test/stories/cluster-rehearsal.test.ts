@@ -150,6 +150,14 @@ const rehearse = (target: string, flags = "--yes", answers?: readonly string[]) 
     answers && { answers },
   );
 
+/** Plans the real restore, with the spare as the only machine of the file. */
+function restoreOnto(spare: StoryNode) {
+  const file = join(directory, "cluster.yaml");
+  const alone = `machines: [{ name: c1, role: controller+worker, address: "${spare.address}" }]\n`;
+  site.operator.put(file, (site.operator.text(file) ?? "").replace(/^machines: .*\n/m, alone));
+  return site.cctl(`cluster apply -f ${file} --restore --dry-run`);
+}
+
 const readRehearsedAt = ({ state }: StoryNode) => readRestoreRecord(state.meta)?.rehearsal?.of.backupAt;
 
 test("rehearses the newest backup with the files of all machines, and leaves the original and its record alone", async () => {
@@ -261,10 +269,7 @@ test("stops at a secret manifest that lacks an object of the backup's, in a rehe
   expect((await rehearse(spare.address, "--dry-run")).status).toBe(0);
   site.operator.put(join(directory, "secrets", "keys"), `${db}`);
   const rehearsal = await rehearse(spare.address);
-  const file = join(directory, "cluster.yaml");
-  const alone = `machines: [{ name: c1, role: controller+worker, address: "${spare.address}" }]\n`;
-  site.operator.put(file, (site.operator.text(file) ?? "").replace(/^machines: .*\n/m, alone));
-  for (const { status, all } of [rehearsal, await site.cctl(`cluster apply -f ${file} --restore --dry-run`)]) {
+  for (const { status, all } of [rehearsal, await restoreOnto(spare)]) {
     expect([status, all]).toEqual([1, expect.stringMatching(/conflicts:\n.*manifests\.shop[^]*Secret\/shop\/tls/)]);
     expect(all).not.toContain("c2VzYW1l");
   }
@@ -294,6 +299,14 @@ test("starts a failed rehearsal again, continues a running one, and takes no oth
   expect((await rehearse(spare.address, "--yes --backup shop.age")).status).toBe(0);
   const other = await rehearse(spare.address, `--yes --backup ${nameBackup(OLDER)}`);
   expect([other.status, other.err]).toEqual([1, expect.stringContaining("is already a rehearsal")]);
+});
+
+test("says how to use a spare that has only a MAC address, or that still rehearses", async () => {
+  expect((await rehearse(SPARE_MAC)).err).toContain("pass its address to --rehearse");
+  const spare = await bootSpare();
+  expect((await rehearse(spare.address)).status).toBe(0);
+  const { status, all } = await restoreOnto(spare);
+  expect([status, all]).toEqual([1, expect.stringContaining(`cctl reset ${spare.address} --destroy-cluster`)]);
 });
 
 test("refuses a machine of the file, of another cluster's record, or in service", async () => {

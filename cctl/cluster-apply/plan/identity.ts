@@ -89,7 +89,9 @@ function findOtherDocument(one: InspectedMachine): Finding | undefined {
   return planProblem(
     "other-machine",
     `the machine at ${pin.address} is ${state} as ${role} ${name} of cluster ${cluster.name}`,
-    `${formatCorrectEntryHint(machine)}; a node takes another name, role or cluster only after \`cctl reset\``,
+    status.rehearsal !== undefined
+      ? `it runs a rehearsal; to use it for this cluster, first run: cctl reset ${pin.address} --destroy-cluster`
+      : `${formatCorrectEntryHint(machine)}; a node takes another name, role or cluster only after \`cctl reset\``,
   );
 }
 

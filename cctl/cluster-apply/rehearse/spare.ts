@@ -146,6 +146,11 @@ export async function claimSpare(session: ApplySession, machine: ClusterMachine)
     const hint = "check that the spare is powered on, and what --rehearse names; --timeout sets how long to wait";
     return err({ ...claimed.error, hint });
   }
+  // The usual advice, to add the address to the file, would disqualify the spare.
+  if (!claimed.ok && claimed.error.code === "not-enrolled" && machine.address === undefined)
+    return fail("not-enrolled", "the spare must be checked against its console, and there is no terminal", {
+      hint: "pass its address to --rehearse, or boot it with --netboot",
+    });
   if (!claimed.ok) return claimed;
   const [found] = claimed.value;
   if (found === undefined) throw new Error("the spare was neither found nor missed");
