@@ -182,6 +182,9 @@ test("that machine has the volume's data on its own blank disk, also after a pow
   const file = `${VOLUME}/orders`;
   const found = await node.shell.must(`cat ${file}; stat -c %u ${file}; findmnt -no TARGET -T ${file}`);
   expect(found.split(/\s+/)).toEqual(["42", "999", "/srv/volumes"]);
+  await withJournalOnFailure(async () =>
+    expect(await until("k0s answers", () => readConfigMap().catch(() => undefined))).toBe("first"),
+  );
 });
 
 test("a restore onto a new system disk stops at the surviving datastore, and a power loss changes nothing", async () => {
