@@ -9,7 +9,7 @@ import { parseCommandLineLazily } from "./run-command.ts";
 const cctl = (host: FakeHost, argv: readonly string[]): ReturnType<typeof runCctl> => runCctl(host, argv);
 
 describe("usage", () => {
-  test("every flag but --replace has the same shape in every command, so it can come before the command", () => {
+  test("every flag but --rehearse and --replace has the same shape in every command, so it can come before the command", () => {
     const seen = new Map<string, string>();
     const differing = new Set<string>();
     for (const { name, value, short } of [...globalFlagSpecs, ...cctlCommands.flatMap(({ flags }) => flags)]) {
@@ -17,7 +17,7 @@ describe("usage", () => {
       if ((seen.get(name) ?? shape) !== shape) differing.add(name);
       seen.set(name, shape);
     }
-    expect([...differing]).toEqual(["replace"]);
+    expect([...differing]).toEqual(["rehearse", "replace"]);
   });
 
   test.each([
@@ -29,6 +29,18 @@ describe("usage", () => {
     const parsed = parseCctlCommandLine(line.split(" "));
     const given = parsed.ok && "given" in parsed.value ? parsed.value.given : undefined;
     expect([given?.flags.get("replace"), given?.positionals]).toEqual([value, positionals]);
+  });
+
+  test.each([
+    ["--rehearse restore n1 shop.age", "", ["n1", "shop.age"]],
+    ["restore --rehearse n1 shop.age", "", ["n1", "shop.age"]],
+    ["--yes --rehearse restore cluster apply", "", ["cluster", "apply"]],
+    ["--rehearse spare cluster apply -f a.yaml --restore", "spare", []],
+    ["cluster apply --restore --rehearse restore -f a.yaml", "restore", []],
+  ])("--rehearse takes a value only for cluster apply: %s", (line, value, positionals) => {
+    const parsed = parseCctlCommandLine(line.split(" "));
+    const given = parsed.ok && "given" in parsed.value ? parsed.value.given : undefined;
+    expect([given?.flags.get("rehearse"), given?.positionals]).toEqual([value, positionals]);
   });
 
   test("the fast path for status parses every command line the same way as the full parser", async () => {
