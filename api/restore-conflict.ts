@@ -31,6 +31,15 @@ export function resolveConflict(conflict: RestoreConflict, preferences: RestoreP
   return side === undefined ? conflict : { ...conflict, chosen: side.id };
 }
 
+/** With `--volume-data none`, the operator has already declined the copies that the document's `backup` would supply. */
+export function omitDeclinedVolumeConflicts<T extends { readonly conflicts?: readonly RestoreConflict[] }>(
+  plan: T,
+  volumeDataMode: string,
+): T {
+  if (volumeDataMode !== "none" || plan.conflicts === undefined) return plan;
+  return { ...plan, conflicts: plan.conflicts.filter(({ subject }) => !subject.startsWith("backup.")) };
+}
+
 /** Names the subject as `MACHINE:SUBJECT`, for a plan that has several machines. */
 export const qualifyConflict = (machine: string, conflict: RestoreConflict): RestoreConflict => ({
   ...conflict,

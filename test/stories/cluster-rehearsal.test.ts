@@ -253,6 +253,7 @@ test("stops where the file conflicts with the backup, as the real restore does, 
     expect.stringMatching(/conflicts:\n.*backup\.volumes/),
     undefined,
   ]);
+  expect((await rehearse(spare.address, "--dry-run --volume-data none")).status).toBe(0);
   const { status, all } = await rehearse(spare.address, "--yes --prefer c1:backup.volumes=file");
   expect(status, all).toBe(0);
 });

@@ -15,7 +15,7 @@ import type { Search } from "./backup.ts";
 import { findRunningMachines, listSilentControllers } from "./old-machines.ts";
 import { withBackedUpSecrets } from "./secrets.ts";
 import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
-import { selectMachinePreferences, toPreferField } from "../../../api/restore-conflict.ts";
+import { omitDeclinedVolumeConflicts, selectMachinePreferences, toPreferField } from "../../../api/restore-conflict.ts";
 
 export const toPrepareRestoreBody = (
   { text }: RenderedMachine,
@@ -53,7 +53,7 @@ export async function dryRunRestore(
   const response = await founder.client.post("/v1/restore/prepare?dryRun=true", { ...body, ...prefer }, consent);
   if (!response.ok && hasErrorCode(response.error, "unreachable", "interrupted")) return response;
   const preview = response.ok
-    ? ok(response.value.json)
+    ? ok(omitDeclinedVolumeConflicts(response.value.json, session.volumeData.mode))
     : explainTooOld(response.error, "its release cannot restore from a cluster file", "boot it from a current image");
   const running = await findRunningMachines(session, machines, backup);
   if (!running.ok) return running;

@@ -2,6 +2,7 @@
 import { warnOfNotRunning } from "../../../api/messages/backup-workloads.ts";
 import { requireChoices } from "../../../api/messages/restore-conflict.ts";
 import {
+  omitDeclinedVolumeConflicts,
   type RestoreConflict,
   type RestorePreferences,
   resolveConflict,
@@ -134,7 +135,7 @@ const listBackupWarnings = ({ cluster }: ApplySession, backup: CheckedBackup): r
 ];
 
 async function previewRehearsal(
-  { request }: ApplySession,
+  { request, volumeData }: ApplySession,
   founder: RenderedMachine,
   backup: CheckedBackup,
   readSecret: ReadSecret,
@@ -147,7 +148,7 @@ async function previewRehearsal(
     body,
     toK0sConsentHeader(request.k0sConsent),
   );
-  if (response.ok) return ok(response.value.json);
+  if (response.ok) return ok(omitDeclinedVolumeConflicts(response.value.json, volumeData.mode));
   const hint = "boot it from a current image, or use `cctl restore --rehearse`";
   return explainTooOld(response.error, "the spare's release cannot rehearse from a cluster file", hint);
 }

@@ -4,6 +4,7 @@
  */
 import { requireChoices } from "../../../api/messages/restore-conflict.ts";
 import {
+  omitDeclinedVolumeConflicts,
   type RestorePreferences,
   resolveConflict,
   toPreferField,
@@ -147,7 +148,9 @@ export async function planRestore(
       hint: "install the machine from the ISO of this release",
     });
   }
-  const withData = planned.ok ? await planVolumeData(session, body, planned.value.json) : planned;
+  const withData = planned.ok
+    ? await planVolumeData(session, body, omitDeclinedVolumeConflicts(planned.value.json, session.volumeData.mode))
+    : planned;
   if (!withData.ok) return fail(withData.error.code, `cannot restore ${file}`, { cause: withData.error });
   const { volumeData } = withData.value;
   const compared =
