@@ -14,3 +14,9 @@ test.each(cases)(
   (number) => playHistory(`${seed}/${number}`),
   300_000,
 );
+
+test(
+  "asks about a restored controller although its predecessor made the last backup",
+  () => playHistory("23/141"),
+  300_000,
+);

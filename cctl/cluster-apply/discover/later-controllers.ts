@@ -23,9 +23,11 @@ export async function findLaterControllers(
   const key = await volumeData.readKey(context);
   if (!key.ok) return key;
   const controllers: CheckedBackup["laterControllers"][number][] = [];
-  const lastBackups = new Map(listLaterBackups(listed, takenName).map(({ hostname, file }) => [hostname, file.stored]));
-  for (const [name, { read }] of lastBackups) {
-    const manifest = await readBackupManifest(decryptAgeStream(read(founder), key.value));
+  // A restored controller has the name of the one that it replaced, which may have made a backup since.
+  const later = listLaterBackups(listed, takenName);
+  const lastBackups = new Map(later.map((each) => [`${each.hostname} ${each.generation}`, each]));
+  for (const { hostname: name, file } of lastBackups.values()) {
+    const manifest = await readBackupManifest(decryptAgeStream(file.stored.read(founder), key.value));
     if (!manifest.ok && hasErrorCode(manifest.error, "unreachable", "interrupted")) return manifest;
     controllers.push({ name }, ...(manifest.ok ? manifest.value.controllers : []));
   }
