@@ -1,4 +1,4 @@
-/** Names the part of a bucket that holds a cluster's backups. The endpoint is left out, because a store can have several. */
+/** Names the part of a bucket that holds a cluster's backups. It omits the endpoint, because an S3 service can have several. */
 
 export const formatBucketUrl = ({
   bucket,

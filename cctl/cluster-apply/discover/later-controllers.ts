@@ -23,7 +23,7 @@ export async function findLaterControllers(
   const key = await volumeData.readKey(context);
   if (!key.ok) return key;
   const controllers: CheckedBackup["laterControllers"][number][] = [];
-  // A restored controller has the name of the one that it replaced, which may have made a backup since.
+  // A replaced controller shares its successor's name and may have made the last backup, so each generation is read.
   const later = listLaterBackups(listed, takenName);
   const lastBackups = new Map(later.map((each) => [`${each.hostname} ${each.generation}`, each]));
   for (const { hostname: name, file } of lastBackups.values()) {

@@ -45,7 +45,7 @@ function findVolumeDestination({ backup }: Partial<Document> = {}): string | und
   return backup?.volumes && (backup.volumes.path ?? (backup.s3 && formatBucketUrl(backup.s3)));
 }
 
-/** A destination that the cluster has left still holds copies, which end at the move. */
+/** A destination that the cluster no longer uses still holds copies, but none from after the change. */
 export function findOtherVolumeDestination(before: Document | undefined, after: Document): readonly RestoreConflict[] {
   const [old, wanted] = [findVolumeDestination(before), findVolumeDestination(after)];
   if (old === undefined || wanted === undefined || old === wanted) return [];
