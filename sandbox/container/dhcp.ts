@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { QEMU_HOST_ADDRESS } from "../qemu/options.ts";
 import { until } from "../until.ts";
 import { readFileOrEmpty, startBackgroundProcess } from "./process.ts";
-import { LAB_SEGMENTS, type LabSegment } from "./traits.ts";
+import { LAB_SEGMENTS, type LabSegment, NEW_ROUTER_SEGMENT } from "./traits.ts";
 
 /** The resolver of slirp4netns, which responds only if the lab has internet access. */
 export const DNS_SERVER = "10.0.2.3";
@@ -13,7 +13,7 @@ export const LAB_HOST_NAME = "host.lab.test";
 
 export interface DhcpServer {
   readonly process: Bun.Subprocess;
-  /** Adds or replaces a reservation. A running node keeps its lease until its port loses the carrier. */
+  /** Adds or replaces the reservation in one subnet. A running node keeps its lease until its port loses the carrier. */
   readonly reserve: (mac: string, address: string) => void;
 }
 
@@ -26,9 +26,9 @@ interface DhcpServerOptions {
 }
 
 /** An option without a value keeps dnsmasq from announcing itself. */
-const listSegmentArguments = ({ bridge, prefix, gateway }: LabSegment): readonly string[] => [
-  `--dhcp-range=set:${bridge},${prefix}.0,static,255.255.255.0,24h`,
-  `--dhcp-option=tag:${bridge},option:router${gateway === undefined ? "" : `,${prefix}.${gateway}`}`,
+const listSegmentArguments = ({ prefix, gateway }: LabSegment): readonly string[] => [
+  `--dhcp-range=set:${prefix},${prefix}.0,static,255.255.255.0,24h`,
+  `--dhcp-option=tag:${prefix},option:router${gateway === undefined ? "" : `,${prefix}.${gateway}`}`,
 ];
 
 export async function startDhcpServer(options: DhcpServerOptions): Promise<DhcpServer> {
@@ -50,9 +50,11 @@ export async function startDhcpServer(options: DhcpServerOptions): Promise<DhcpS
     "--no-ping",
     "--dhcp-authoritative",
     `--dhcp-hostsfile=${hostsFile}`,
-    ...Object.values(LAB_SEGMENTS).flatMap(listSegmentArguments),
+    // dnsmasq serves the range in which the bridge has its address at the time of the request.
+    ...[...Object.values(LAB_SEGMENTS), NEW_ROUTER_SEGMENT].flatMap(listSegmentArguments),
     "--dhcp-option=option:dns-server",
-    `--dhcp-option=tag:${site.bridge},option:dns-server,${hasOwnDns ? `${site.prefix}.1` : DNS_SERVER}`,
+    `--dhcp-option=tag:${site.prefix},option:dns-server,${hasOwnDns ? `${site.prefix}.1` : DNS_SERVER}`,
+    `--dhcp-option=tag:${NEW_ROUTER_SEGMENT.prefix},option:dns-server,${NEW_ROUTER_SEGMENT.prefix}.1`,
   ];
   const child = startBackgroundProcess([...enter, ...argv], log, isDetached);
   // SIGHUP would kill dnsmasq until it has installed its handler, which it does before it reads the file.
@@ -63,7 +65,7 @@ export async function startDhcpServer(options: DhcpServerOptions): Promise<DhcpS
   return {
     process: child,
     reserve: (mac, address) => {
-      lines.set(mac, `${mac},${address}\n`);
+      lines.set(`${mac} ${address.replace(/\d+$/, "")}`, `${mac},${address}\n`);
       writeFileSync(`${hostsFile}.new`, [...lines.values()].join(""));
       renameSync(`${hostsFile}.new`, hostsFile);
       child.kill("SIGHUP");

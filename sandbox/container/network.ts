@@ -12,7 +12,7 @@ import { findFreePort } from "../qemu/vm.ts";
 import { until } from "../until.ts";
 import { type DhcpServer, startDhcpServer } from "./dhcp.ts";
 import { runProgramOrThrow, startBackgroundProcess } from "./process.ts";
-import { LAB_SEGMENTS } from "./traits.ts";
+import { LAB_SEGMENTS, type LabSegment, NEW_ROUTER_SEGMENT } from "./traits.ts";
 
 export const BRIDGE_NAME = LAB_SEGMENTS.site.bridge;
 export const CONTAINER_LAB_GATEWAY_ADDRESS = QEMU_HOST_ADDRESS;
@@ -41,6 +41,15 @@ export interface BridgeNetwork {
   /** The directory that holds the control socket of slirp4netns, and the DHCP reservations. */
   readonly sockets: string;
   readonly reserve: DhcpServer["reserve"];
+  /** Returns the subnet that the site's bridge has now. */
+  getSiteSegment(): LabSegment;
+  /**
+   * Gives the site another router with another subnet, in which cctl then has its only address. Nothing routes the old
+   * subnet, and the host is out of reach. A running node keeps its lease until its port loses the carrier.
+   */
+  replaceRouter(): Promise<void>;
+  /** Undoes `replaceRouter`. */
+  restoreRouter(): Promise<void>;
   /** Drops, or passes again, what this MAC address sends to a TCP or UDP port. */
   setBlocked(mac: string, port: number, isBlocked: boolean): Promise<void>;
   /** Returns a port on the host's 127.0.0.1 that is forwarded to this address and port. */
@@ -116,11 +125,25 @@ export async function createBridgeNetwork({
     close();
     throw error;
   }
+  let site: LabSegment = LAB_SEGMENTS.site;
+  const switchRouter = async (segment: LabSegment, mac: string, uplinkState: "up" | "down"): Promise<void> => {
+    const commands = [
+      `address delete ${site.prefix}.1/24 dev ${BRIDGE_NAME}`,
+      `link set uplink ${uplinkState}`,
+      `link set ${BRIDGE_NAME} address ${mac}`,
+      `address add ${segment.prefix}.1/24 dev ${BRIDGE_NAME}`,
+    ];
+    await runProgramOrThrow([...enter, "ip", "-batch", "-"], undefined, `${commands.join("\n")}\n`);
+    site = segment;
+  };
   return {
     enter,
     pids: [dhcp.process.pid, slirp.pid, holder.pid],
     sockets,
     reserve: dhcp.reserve,
+    getSiteSegment: () => site,
+    replaceRouter: () => switchRouter(NEW_ROUTER_SEGMENT, "02:00:00:00:09:01", "down"),
+    restoreRouter: () => switchRouter(LAB_SEGMENTS.site, "02:00:00:00:00:01", "up"),
     setBlocked: async (mac, port, isBlocked) => {
       const element = `element bridge lab blocked { ${mac} . ${port} }`;
       // Deleting a missing element is an error, so it is always added first.

@@ -7,7 +7,7 @@ import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
 import { attachSerial, type SerialSession } from "../qemu/serial.ts";
 import { type GuestShell, addRunOrThrowMethod } from "../qemu/shell.ts";
 import { until } from "../until.ts";
-import { formatTestNetworkIp, type BridgeNetwork } from "./network.ts";
+import type { BridgeNetwork } from "./network.ts";
 import {
   readChildPids,
   killIfPresent,
@@ -16,7 +16,14 @@ import {
   runOnSandboxHost,
   startBackgroundProcess,
 } from "./process.ts";
-import { type ContainerTraits, listNodePorts, type NodePort, type SiteService } from "./traits.ts";
+import {
+  type ContainerTraits,
+  LAB_SEGMENTS,
+  listNodePorts,
+  NEW_ROUTER_SEGMENT,
+  type NodePort,
+  type SiteService,
+} from "./traits.ts";
 
 const BOOT_TIMEOUT_MS = 120_000;
 const SHUTDOWN_TIMEOUT_MS = 240_000;
@@ -36,6 +43,7 @@ const DROPPED_CAPABILITIES = [
 
 export interface ContainerNode {
   readonly name: string;
+  /** The address that the first port gets with its next lease. */
   readonly address: string;
   readonly mac: string;
   /** The node's directory on the host. Its `var` and `state` subdirectories are the node's /var and /var/lib/corium. */
@@ -56,8 +64,10 @@ export interface ContainerNode {
   powerOff(): Promise<void>;
   /** Shuts down cleanly, and returns once the next boot's systemd runs. */
   reboot(): Promise<void>;
-  /** Changes `address` and its DHCP reservation to 10.0.2.NUMBER. The node gets it with its next lease. */
+  /** Changes the last octet of `address`, and the DHCP reservation. */
   setAddress(number: number): void;
+  /** Plugs the first port into another of the lab's networks, for the next boot. cctl has an address in both. */
+  plugInto(segment: "site" | "second"): void;
   /** Takes a service away until `provide`, also across boots. Withholding `ntp` takes effect at the next boot. */
   withhold(service: SiteService): Promise<void>;
   provide(service: SiteService): Promise<void>;
@@ -163,13 +173,19 @@ export async function cutContainerPower(directory: string, launcherPid: () => nu
 /** Creates a node that is powered off. */
 export function createContainerNode(options: ContainerNodeOptions): ContainerNode {
   const { name, number, directory, network } = options;
-  const ports = listNodePorts(number, options.traits ?? {});
-  const [{ mac, peer }] = ports;
+  const [firstPort, ...otherPorts] = listNodePorts(number, options.traits ?? {});
+  const { mac, peer } = firstPort;
+  let ports = [firstPort, ...otherPorts];
+  let [isAtSite, lastOctet] = [true, number];
+  const setAddress = (next: number): void => {
+    lastOctet = next;
+    for (const { prefix } of [LAB_SEGMENTS.site, NEW_ROUTER_SEGMENT]) network.reserve(mac, `${prefix}.${next}`);
+  };
   prepareDirectory(options);
   writePortsFile(directory, ports, true);
-  for (const port of ports) network.reserve(port.mac, `${port.segment.prefix}.${number}`);
+  setAddress(number);
+  for (const port of otherPorts) network.reserve(port.mac, `${port.segment.prefix}.${number}`);
   const consoleLog = join(directory, "console.log");
-  let address = formatTestNetworkIp(number);
   let launcher: Bun.Subprocess | undefined;
   let serial: SerialSession | undefined;
 
@@ -221,11 +237,14 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
   return {
     name,
     get address() {
-      return address;
+      return `${(isAtSite ? network.getSiteSegment() : LAB_SEGMENTS.second).prefix}.${lastOctet}`;
     },
-    setAddress: (next) => {
-      address = formatTestNetworkIp(next);
-      network.reserve(mac, address);
+    setAddress,
+    plugInto: (segment) => {
+      isAtSite = segment === "site";
+      ports = [{ ...firstPort, segment: LAB_SEGMENTS[segment] }, ...otherPorts];
+      network.reserve(mac, `${LAB_SEGMENTS[segment].prefix}.${lastOctet}`);
+      writePortsFile(directory, ports, true);
     },
     mac,
     directory,

@@ -26,6 +26,9 @@ export const LAB_SEGMENTS = {
   bmc: { bridge: "br2", prefix: "169.254.1" },
 } as const satisfies Readonly<Record<string, LabSegment>>;
 
+/** What the site's bridge becomes with `replaceRouter`. The bridge itself is the gateway and the DNS server. */
+export const NEW_ROUTER_SEGMENT = { ...LAB_SEGMENTS.site, prefix: "192.168.1", gateway: 1 } as const;
+
 /** A veth pair between a node and a bridge. */
 export interface NodePort {
   /** The name of the node's end. */

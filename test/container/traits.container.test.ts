@@ -56,3 +56,19 @@ step("the node reports a synchronized clock only when NTP is provided", async ()
   await node.provide("ntp");
   expect(await readTime()).toMatchObject({ synchronized: true });
 });
+
+step("a new router leases an address in another subnet, and the old one can return", async () => {
+  async function expectLease(address: string, gateway: string): Promise<void> {
+    await node.setLink(false);
+    await eventually("the lease to end", async () => (await readAddresses("host0")) === "");
+    await node.setLink(true);
+    expect([node.address, await waitForLease("host0")]).toEqual([address, `${address}/24`]);
+    await eventually("the gateway", async () => (await listGateways()).includes(gateway));
+    await node.shell.must(`ping -c 1 -w 20 ${gateway}`);
+    await eventually("the name", () => node.shell.must(`getent hosts ${LAB_HOST_NAME}`));
+  }
+  await lab.network.replaceRouter();
+  await expectLease("192.168.1.11", "192.168.1.1");
+  await lab.network.restoreRouter();
+  await expectLease("10.0.2.11", CONTAINER_LAB_GATEWAY_ADDRESS);
+});
