@@ -44,3 +44,20 @@ export interface StaticAddressAnswer {
   /** Why the saved setting does not work yet, such as a missing carrier. */
   readonly warnings: readonly string[];
 }
+
+/** The address that a node keeps as a second one, because its DHCP lease has moved to another subnet. */
+export interface KeptAddress {
+  readonly address: string;
+  readonly prefix: number;
+  /** The name of the link that has both addresses. */
+  readonly link: string;
+  /** The node's address in the new subnet. */
+  readonly lease: string;
+  /** The other members of the cluster that were found on the link, each with its address in the new subnet. */
+  readonly members?: readonly { readonly mac: string; readonly address: string }[];
+}
+
+export interface ReleaseAddressAnswer {
+  /** False if the node kept no address. */
+  readonly released: boolean;
+}

@@ -22,6 +22,7 @@ import type { DatastoreAnswer } from "./datastore.ts";
 import type { CareAnswer } from "./disk-health.ts";
 import type { SystemEncryptionStatus } from "./encryption.ts";
 import type { EtcdAnswer } from "./etcd.ts";
+import type { KeptAddress } from "./network.ts";
 import type { FilesystemSpace } from "./space.ts";
 import type { BootloaderAnswer, UpgradeAnswer } from "./upgrade.ts";
 import type { UsageAnswer } from "./usage.ts";
@@ -108,6 +109,8 @@ export interface NodeAnswer {
   /** Absent until the node is in service and the running slot is marked good. */
   readonly bootloader?: BootloaderAnswer;
   readonly overlay: readonly OverlayAnswer[];
+  /** Present from when the node keeps its address from a previous subnet, until it is released or that subnet returns. */
+  readonly keptAddress?: KeptAddress;
   /** Present if the node is the rehearsal of a restore. It then reports no `clusterID`. */
   readonly rehearsal?: RehearsalStatus;
   /** The node's nftables rules. Absent if it has neither a `firewall` block nor an overlay. */

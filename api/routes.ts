@@ -16,7 +16,7 @@ import type { HardwareReport } from "./hardware.ts";
 import type { ImagesAnswer, OfferImagesBody, PushAnswer } from "./images.ts";
 import type * as kubeconfigs from "./kubeconfigs.ts";
 import type { MediaProofAnswer, MediaProofBody } from "./media.ts";
-import type { NetworkAnswer, StaticAddressAnswer, StaticAddressBody } from "./network.ts";
+import type { NetworkAnswer, StaticAddressAnswer, StaticAddressBody, ReleaseAddressAnswer } from "./network.ts";
 import type { DeleteDataBody, FreedSpaceAnswer, SpaceUsageAnswer } from "./space.ts";
 import type {
   PrepareRestoreAnswer,
@@ -134,6 +134,7 @@ export interface ApiRoutes {
   getPodVolumes: { route: "GET /v1/lifecycle/volumes"; 200: PodVolumesAnswer };
   releasePodVolumes: { route: "POST /v1/lifecycle/volumes/release"; 202: Done };
   recordMove: { route: "POST /v1/lifecycle/moved"; 202: wire.RebootAnswer };
+  releaseAddress: { route: "POST /v1/lifecycle/release-address"; 200: ReleaseAddressAnswer };
   reset: { route: "POST /v1/lifecycle/reset"; body: wire.ResetBody; 200: wire.ResetAnswer; 202: wire.ResetAnswer };
   cordon: { route: "POST /v1/lifecycle/cordon"; body: wire.CordonBody; 200: wire.CordonAnswer };
   drain: { route: "POST /v1/lifecycle/drain"; body: wire.CordonBody; 202: wire.DrainAnswer };

@@ -29,6 +29,7 @@ import { findMissingVolumeProblems } from "../volumes/missing.ts";
 import { readSecureBootStatus } from "./secure-boot.ts";
 import type { SystemEncryptionService } from "../encryption/service.ts";
 import { findFailingDisks } from "../disk-health/report.ts";
+import { readKeptAddress } from "../../provision/kept-address/record.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import { findClockProblems } from "../node/clock-problem.ts";
 import { describeFailedChecks, evaluateNodeHealth } from "./health.ts";
@@ -293,6 +294,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const secureBoot = await (pendingSecureBoot ??= readSecureBootStatus(host));
     const variant = (await (pendingRelease ??= readImageRelease(host.files)))?.variant;
     const bootloader = input.bootloader?.status();
+    const keptAddress = await readKeptAddress(host, paths);
     return {
       hostname: machine.hostname,
       machineID: machine.machineId,
@@ -325,6 +327,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       ...(secureBoot && { secureBoot }),
       ...(encryption && { encryption }),
       overlay,
+      ...(keptAddress && { keptAddress }),
       ...(firewall && { firewall }),
       ...(ha === undefined ? {} : { ha }),
       ...(handover === undefined ? {} : { handover }),

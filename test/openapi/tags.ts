@@ -54,6 +54,7 @@ const INTERNAL_OPERATIONS: readonly OperationId[] = [
   "getPodVolumes",
   "greet",
   "moveMember",
+  "releaseAddress",
   "releasePodVolumes",
   "releaseUpgradeLease",
   "setTaints",

@@ -34,6 +34,7 @@ import { MEDIA_ROUTES } from "./media.ts";
 import { ETCD_JOIN_CLEANUP_ROUTES } from "./members.ts";
 import { METRICS_ROUTES } from "./metrics.ts";
 import { RECORD_MACHINE_MOVE_ROUTES } from "./moved.ts";
+import { RELEASE_ADDRESS_ROUTES } from "./release-address.ts";
 import { OPENAPI_ROUTE } from "./openapi.ts";
 import { OPERATION_ROUTES } from "./operations.ts";
 import { OVERLAY_KEY_ROUTES } from "./overlay-key.ts";
@@ -102,6 +103,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...VOLUME_RESTORE_ROUTES,
   ...UNFENCE_CONTROLLER_ROUTES,
   ...RECORD_MACHINE_MOVE_ROUTES,
+  ...RELEASE_ADDRESS_ROUTES,
   ...INSTALL_ROUTES,
   ...MEDIA_ROUTES,
   ...ENCRYPTED_VOLUME_ROUTES,
