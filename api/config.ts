@@ -150,8 +150,14 @@ export interface ApplyBody {
    * Changes the node's cluster address as part of this apply. The new address is `address`, or by default the one that
    * a first boot with this document would choose. Requires `confirmWithin`.
    * A dry run with `skipQuorumCheck` does not require the other controllers to be reachable yet.
+   * With `withCluster`, all machines move to another subnet, one after the other. The document may then change
+   * `cluster.endpoint` and `ha.virtualIP`, and a worker switches to `apiHost`, which a controller's dry run returns.
    */
-  readonly move?: { readonly address?: string; readonly skipQuorumCheck?: boolean };
+  readonly move?: {
+    readonly address?: string;
+    readonly skipQuorumCheck?: boolean;
+    readonly withCluster?: { readonly apiHost?: string };
+  };
   /**
    * Gives a running cluster a shared endpoint as part of this apply. On the cluster's only controller, the document may
    * then add `ha` and change `cluster.endpoint`. A worker switches to `endpoint`, by default its `cluster.endpoint`.
@@ -228,6 +234,8 @@ export interface ApplyAnswer {
     /** Set if running pods keep the old address until the node reboots. */
     readonly needsReboot?: boolean;
   };
+  /** For a controller's move `withCluster`, the host at which the workers reach the cluster afterward. */
+  readonly apiHost?: string;
   /** For `grow` requests, the new endpoint. Absent if the node already uses it. */
   readonly grow?: { readonly endpoint: string };
   /** For `tunnel` requests, the changed interfaces. Absent if there are none. */

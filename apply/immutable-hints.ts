@@ -1,8 +1,9 @@
 /** Finds, for a change that an apply refuses as immutable, a way to make it that keeps the node's data. */
 import type { FieldChange } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
-import { canGrowTo, isEndpointField } from "../diff/growth.ts";
+import { canGrowTo, changesVirtualIp, isClusterAddressField, isEndpointField } from "../diff/growth.ts";
 import { isTunnelField, listTunnelChanges } from "../diff/tunnels.ts";
+import { MOVE_CLUSTER_HINT } from "./move/plan.ts";
 
 export interface DocumentChange {
   readonly running: Document;
@@ -33,8 +34,9 @@ export function findImmutableFieldHint(field: FieldChange, change: DocumentChang
     return "the kubelet's directory is fixed when a cluster is created, so undo this change, and set the directory in your storage driver's values";
   if (path.startsWith("join.") && running.role === proposal.role)
     return "a node uses join only at its first boot, so undo this change";
+  if (isClusterAddressField(path) && changesVirtualIp(running, proposal)) return MOVE_CLUSTER_HINT;
   if (isEndpointField(path) && canGrowTo(running, proposal))
-    return "to give the cluster a shared endpoint, put it in the cluster file and run `cctl cluster apply -f FILE --grow`";
+    return "to give the cluster a shared endpoint, put it in the cluster file and run `cctl cluster apply -f FILE --grow`; if all machines move to another subnet, pass `--move all` instead";
   if (path === "storage.type" && proposal.role !== "worker" && running.role !== "worker")
     return `k0s cannot convert a datastore, so set storage.type to ${running.storage.type}; SQLite allows workers, but only one controller`;
   if (path === "role" && running.role === "single" && proposal.role !== "worker") return ROLE_BY_RESTORE_HINT;

@@ -296,7 +296,8 @@ function summarizeRenderInputs(
   const moved = kind === "move" && {
     moved: { addresses, hasPeerAddress: node.hasPeerAddress, needsReboot: node.needsReboot === true },
   };
-  const grown = kind === "grow" && { grown: { addresses, endpoint: node.endpoint, vrrpInterface: node.vrrpInterface } };
+  const vrrpInterface = kind === "grow" ? node.vrrpInterface : undefined;
+  const grown = node?.endpoint !== undefined && { grown: { addresses, endpoint: node.endpoint, vrrpInterface } };
   return { inputHash: hashRenderInputs(inputs), secretFingerprints: fingerprints, ...moved, ...grown };
 }
 

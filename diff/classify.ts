@@ -16,7 +16,7 @@ import { buildClusterConfig } from "../k0s/cluster-config.ts";
 import { isValuesFromField, resolveManifestStacks } from "../config/secret-content.ts";
 import { type RawFieldChange, diffFields, type DocumentFieldChanges, type RemovedListEntry } from "./fields.ts";
 import { maskSecretsForDisplay } from "./fingerprint.ts";
-import { isEndpointField } from "./growth.ts";
+import { isClusterAddressField, isEndpointField } from "./growth.ts";
 import { isTunnelField } from "./tunnels.ts";
 import { findRemovedManifestObjects, stackNameOfPath } from "./objects.ts";
 import { findManagedPathsChangedByPatch, listChartNames, isEquivalentK0sConfig } from "./overrides.ts";
@@ -84,6 +84,8 @@ export interface DiffOptions {
   readonly addressChange?: FieldChange;
   /** Set when the cluster grows, which may change `cluster.endpoint` and `ha`. It lists changes outside the document. */
   readonly growthChanges?: readonly FieldChange[];
+  /** Set when the whole cluster moves, which may change its endpoint and virtual IP. It lists changes outside the document. */
+  readonly clusterMoveChanges?: readonly FieldChange[];
   /** The changes to tunnels that the operator has allowed. */
   readonly tunnels?: readonly TunnelChange[];
 }
@@ -181,10 +183,13 @@ function allowUpgradedVersion(
   return { ...found, changes: found.changes.map(relaxed) };
 }
 
-function allowGrowth(found: DocumentFieldChanges, { growthChanges }: DiffOptions): DocumentFieldChanges {
+function allowNewEndpoint(found: DocumentFieldChanges, options: DiffOptions): DocumentFieldChanges {
+  const isAllowed = (path: string): boolean =>
+    (options.growthChanges !== undefined && isEndpointField(path)) ||
+    (options.clusterMoveChanges !== undefined && isClusterAddressField(path));
   const relaxed = (change: RawFieldChange): RawFieldChange =>
-    isEndpointField(change.path) && change.class === "immutable" ? { ...change, class: "safe" } : change;
-  return growthChanges === undefined ? found : { ...found, changes: found.changes.map(relaxed) };
+    change.class === "immutable" && isAllowed(change.path) ? { ...change, class: "safe" } : change;
+  return { ...found, changes: found.changes.map(relaxed) };
 }
 
 function allowTunnels(found: DocumentFieldChanges, { tunnels = [] }: DiffOptions): DocumentFieldChanges {
@@ -279,7 +284,7 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const replaced = options.replaced ?? [];
   const before = normalizeReplacedDiskRefs(running, replaced);
   const after = alignEquivalentFields(before, normalizeReplacedDiskRefs(proposal, replaced), options.k0sVersion);
-  const compared = allowTunnels(allowGrowth(diffFields(before, after), options), options);
+  const compared = allowTunnels(allowNewEndpoint(diffFields(before, after), options), options);
   const found = allowHarmlessRemovals(allowUpgradedVersion(compared, after, options), options);
   const { changes, gone } = found;
   const addresses = options.addresses ?? {};
@@ -302,11 +307,17 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const reason = isHandedOverEdited ? "handed-over" : mustOwn ? "patch-overrides" : undefined;
   const fields = [...changes, ...listPrunedEntries(gone, options)]
     .map((change) => toPublicChange(change, options.fingerprintKey, options))
-    .concat(options.secretChanges ?? [], options.addressChange ?? [], options.growthChanges ?? [])
+    .concat(
+      options.secretChanges ?? [],
+      options.addressChange ?? [],
+      options.growthChanges ?? [],
+      options.clusterMoveChanges ?? [],
+    )
     .toSorted((a, b) => (a.path < b.path ? -1 : 1));
   const isSameForK0s = (): boolean =>
     options.addressChange === undefined &&
     options.growthChanges === undefined &&
+    options.clusterMoveChanges === undefined &&
     isEquivalentK0sConfig(configs.running, configs.proposal) &&
     isSameJson(renderProxyAndTrustFiles(running), renderProxyAndTrustFiles(proposal)) &&
     isSameJson(kubeletArgs(running), kubeletArgs(proposal));

@@ -13,7 +13,7 @@ import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 
 const REQUEST_TIMEOUT_MS = 10_000;
-const ENDPOINT_TIMEOUT_MS = 3 * 60_000;
+export const ENDPOINT_TIMEOUT_MS = 3 * 60_000;
 /**
  * The balancer's image may have to be pulled first. A worker without it waits this long for its restart and again for
  * its rollback, which together must fit into the time that the other nodes wait for their confirmation.

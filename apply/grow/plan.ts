@@ -66,7 +66,10 @@ export function chooseControllerAddresses(
 }
 
 /** Represents a worker's switch as a change of `endpoint`, because its document need not name the endpoint. */
-export const growthToFieldChanges = ({ endpoint, previousServer }: ClusterGrowth): readonly FieldChange[] =>
+export const growthToFieldChanges = ({
+  endpoint,
+  previousServer,
+}: Pick<ClusterGrowth, "endpoint" | "previousServer">): readonly FieldChange[] =>
   previousServer === undefined
     ? []
     : [

@@ -11,9 +11,8 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameIpAddress } from "../../config/ip.ts";
 import type { NetworkState } from "../../provision/machine/facts.ts";
-import { readNetwork } from "../../provision/network/read.ts";
 import { predictNetworkState } from "../../provision/network/predict.ts";
-import { type ApplyMode, PLAIN_MODE, type PreparedMode } from "../mode.ts";
+import { PLAIN_MODE, type PreparedMode } from "../mode.ts";
 import type { ApplyDependencies, ParsedApply } from "../service/model.ts";
 import { describeAddressMove, summarizeAddressMove } from "./describe.ts";
 import { checkEtcdAllowsMove, isMemberStranded } from "./check-etcd.ts";
@@ -22,6 +21,7 @@ import {
   controllerEndpointOf,
   hasLocalAddress,
   type AddressMove,
+  type AddressMoveInput,
   addressMoveToFieldChange,
   planAddressMove,
 } from "./plan.ts";
@@ -29,13 +29,11 @@ import {
 /** Plans an address change and checks it against the live node and cluster, unless the node has that address already. */
 export async function prepareAddressMove(
   { host, paths, state }: ApplyDependencies,
-  { running, proposal, isDryRun, baseline: { hostname, addresses: recorded, vrrpInterface } }: ParsedApply,
-  { address, skipQuorumCheck }: Extract<ApplyMode, { kind: "move" }>,
+  { running, proposal, isDryRun, baseline: { hostname } }: ParsedApply,
+  input: AddressMoveInput & { readonly skipQuorumCheck?: boolean | undefined },
 ): Promise<Result<PreparedMode, AppError>> {
-  const skipsQuorumCheck = isDryRun && skipQuorumCheck === true;
-  const network = await readNetwork(host);
-  if (!network.ok) return network;
-  const planned = planAddressMove({ running, proposal, address, recorded, vrrpInterface, network: network.value });
+  const skipsQuorumCheck = isDryRun && input.skipQuorumCheck === true;
+  const planned = planAddressMove(input);
   if (!planned.ok) return planned;
   if (planned.value === undefined) return ok(PLAIN_MODE);
   const isStranded = planned.value.hasPeerAddress && !planned.value.isHeld && (await isMemberStranded(host, state));
@@ -45,8 +43,8 @@ export async function prepareAddressMove(
     : ok([]);
   if (!others.ok) return others;
   const refusal =
-    (await checkWorkersAllowMove(host, running, move, hostname)) ??
-    (await checkAddressIsFree(host, proposal, move, network.value));
+    (input.isWithCluster === true ? undefined : await checkWorkersAllowMove(host, running, move, hostname)) ??
+    (await checkAddressIsFree(host, proposal, move, input.network));
   if (refusal !== undefined) return refusal;
   const unit = await pinKubeletAddress(host, running, move.addresses);
   if (!unit.ok) return unit;
@@ -54,7 +52,7 @@ export async function prepareAddressMove(
   const node = { ...move, needsReboot, otherControllers: others.value };
   const changes = { addressChange: addressMoveToFieldChange(node) };
   const answer = { move: summarizeAddressMove(node, hostname) };
-  const consequences = describeAddressMove(proposal, node);
+  const consequences = describeAddressMove(proposal, node, input.isWithCluster);
   return ok({ kind: "move", node, changes, edits: [unit.value], consequences, answer });
 }
 
@@ -94,7 +92,7 @@ async function checkWorkersAllowMove(
     ADDRESS_MOVE_REFUSED_CODE,
     `these workers can reach this controller only at ${from}: ${others.join(", ")}`,
     {
-      hint: "reset the workers (their data disks are kept), delete their Node objects, move the controller, then rejoin the workers",
+      hint: "change the address in a cluster file, and let the workers follow: cctl cluster apply -f FILE --move all",
     },
   );
 }

@@ -9,10 +9,12 @@ import { waitForCondition, type K0sWaitContext } from "../../k0s/service/control
 import type { Document } from "../../config/document.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
+import { isSameJson } from "../../lib/core/canonical-json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameIpAddress } from "../../config/ip.ts";
 import type { NodeStateStore } from "../../state/open.ts";
+import { ENDPOINT_TIMEOUT_MS, explainEndpointUnusable } from "../grow/complete.ts";
 import type { UncommittedApply } from "../undo/model.ts";
 import { type AddressMove, linkAddressOf } from "./plan.ts";
 
@@ -30,12 +32,23 @@ export function prepareEtcdPeerRollback(
   if (mayHavePeers && from !== undefined) meta.set("peer-address-due", from);
 }
 
-/** Waits until the Node object has the new address. Runs after the restart and before the change can be confirmed. */
+/**
+ * Waits until a worker reaches the new endpoint, and until the Node object has the new address. Runs after the restart
+ * and before the change can be confirmed. A controller cannot wait for a virtual IP that the others do not have yet.
+ */
 export async function waitForNewNodeAddress(
   context: K0sWaitContext,
-  { document, hostname, to }: { readonly document: Document; readonly hostname: string; readonly to: string },
+  { document, hostname, to, endpoint }: AddressMove & { readonly document: Document; readonly hostname: string },
 ): Promise<Result<void, AppError>> {
   const { host } = context;
+  if (document.role === "worker" && endpoint !== undefined) {
+    const reached = await waitForCondition(context, {
+      what: `the cluster to respond at ${endpoint}`,
+      timeoutMs: ENDPOINT_TIMEOUT_MS,
+      probe: async () => ok(await explainEndpointUnusable(host, { role: "worker", hostname, endpoint })),
+    });
+    if (!reached.ok) return reached;
+  }
   if (document.role === "controller" || overlayNodeAddress(document) !== undefined) return ok(undefined);
   return waitForCondition(context, {
     what: `the Kubernetes Node to report address ${to}`,
@@ -62,6 +75,7 @@ export function recordAddressMove(
   const { peerAddress } = addresses;
   if (hasPeerAddress && peerAddress !== undefined) meta.set("peer-address-due", peerAddress);
   if (needsReboot === true) meta.set("moved-in-boot", bootId);
+  if (isSameJson(before, addresses)) return;
   const message = `the node's cluster address changed to ${linkAddressOf(addresses)} (was ${linkAddressOf(before) ?? "chosen by k0s"})`;
   events.add({ atMs, kind: "moved", severity: "info", message });
 }

@@ -5,12 +5,17 @@ import { getVirtualIp, overlayNodeAddress } from "../../k0s/addresses.ts";
 import { type AddressMove, controllerEndpointOf } from "./plan.ts";
 import { usesCni } from "../../k0s/pod-network.ts";
 
-export function describeAddressMove(document: Document, move: AddressMove): readonly string[] {
+/** If the whole cluster moves, cctl takes care of everything that concerns the other nodes. */
+export function describeAddressMove(document: Document, move: AddressMove, isWithCluster = false): readonly string[] {
   const { to, isLeased, addresses } = move;
   const isOnOverlay = overlayNodeAddress(document) !== undefined;
-  return [
+  const own = [
     `the node's ${isOnOverlay ? "VRRP" : "cluster"} address becomes ${to}, and k0s does not start without that address`,
     ...(isLeased ? [`${to} is a DHCP lease: reserve it on the DHCP server`] : []),
+  ];
+  if (isWithCluster) return own;
+  return [
+    ...own,
     ...(document.role === "worker" ? [] : describeEndpoint(document, move)),
     ...(document.firewall === undefined || document.role === "single"
       ? []

@@ -41,6 +41,8 @@ export interface AddressMove {
   readonly otherControllers?: readonly string[];
   /** True if pods may be running. They keep the node address that they read when they started. */
   readonly needsReboot?: boolean;
+  /** The new host at which the cluster is reached, if the whole cluster moves. */
+  readonly endpoint?: string | undefined;
 }
 
 export interface AddressMoveInput {
@@ -54,12 +56,19 @@ export interface AddressMoveInput {
    * would choose.
    */
   readonly address?: string | undefined;
+  /** The lease that the node has kept from the previous router. */
+  readonly keptAddress?: string | undefined;
+  /** True if all machines move, together with the cluster's endpoint. */
+  readonly isWithCluster?: boolean;
 }
 
 export const ADDRESS_MOVE_REFUSED_CODE = "cannot-move";
 export const CHANGE_IP_BY_RESTORE_HINT = "make a backup, reset the node, and restore the backup onto it with --config";
 
-const refuseMove = (message: string, hint: string): Result<never, AppError> =>
+export const MOVE_CLUSTER_HINT =
+  "to move all machines to another subnet, change their addresses, ha.virtualIP and cluster.endpoint in the cluster file, and run `cctl cluster apply -f FILE --move all`";
+
+export const refuseMove = (message: string, hint: string): Result<never, AppError> =>
   fail(ADDRESS_MOVE_REFUSED_CODE, message, { hint });
 
 const findAddress = (addresses: readonly LinkAddress[], wanted: string | undefined): LinkAddress | undefined =>
@@ -70,10 +79,12 @@ export const hasLocalAddress = ({ links }: NetworkState, wanted: string | undefi
 
 /** Plans the move of a node to another IP address. Returns undefined if the recorded addresses would not change. */
 export function planAddressMove(input: AddressMoveInput): Result<AddressMove | undefined, AppError> {
-  const { running, proposal, recorded, network } = input;
+  const { running, proposal, recorded, network, keptAddress, isWithCluster } = input;
+  const predicted = predictNetworkAfterMove(input);
+  if (isWithCluster === true && input.address === undefined && needsNoNewAddress(input, predicted))
+    return ok(undefined);
   const refusal = checkDocumentAllowsMove(running, recorded);
   if (refusal !== undefined) return refusal;
-  const predicted = predictNetworkState(proposal, withoutStaticAddresses(running, network));
   const [unmatched] = lintRequestedAddresses(proposal, predicted);
   if (unmatched !== undefined) return refuseMove(unmatched.message, unmatched.hint ?? "");
   if (input.address !== undefined && !isAllowedNodeAddress(proposal, input.address))
@@ -81,11 +92,9 @@ export function planAddressMove(input: AddressMoveInput): Result<AddressMove | u
       `node.addresses excludes ${input.address}`,
       "change node.addresses, and pass the document with --file",
     );
-  const vip = running.role === "worker" ? undefined : getVirtualIp(running.ha);
   const candidates = listUplinks(proposal, predicted)
     .flatMap((link) => listGlobalAddresses(link))
-    .filter(({ address }) => isAllowedNodeAddress(proposal, address))
-    .filter(({ address }) => vip === undefined || !isSameIpAddress(address, vip));
+    .filter(({ address }) => isAllowedNodeAddress(proposal, address));
   const wanted =
     input.address ??
     findAddress(candidates, linkAddressOf(recorded))?.address ??
@@ -111,7 +120,7 @@ export function planAddressMove(input: AddressMoveInput): Result<AddressMove | u
   const source = recorded.unicastSourceIp === undefined ? {} : { unicastSourceIp: to };
   const addresses = { ...deriveNodeAddresses(proposal, predicted, to), ...source };
   if (isSameJson(addresses, recorded)) return ok(undefined);
-  const from = linkAddressOf(recorded) ?? findAddressChosenByK0s(network);
+  const from = linkAddressOf(recorded) ?? keptAddress ?? findAddressChosenByK0s(network);
   const isHeld = Object.values(recorded).some((address) => !hasLocalAddress(network, address));
   const move = {
     from,
@@ -121,7 +130,19 @@ export function planAddressMove(input: AddressMoveInput): Result<AddressMove | u
     isLeased: target.isDynamic,
     hasPeerAddress: canHaveMultipleControllers(running) && overlayNodeAddress(running) === undefined,
   };
-  return checkTargetAddress(running, move) ?? checkVirtualIpSubnet(input, predicted, target) ?? ok(move);
+  const refused = checkTargetAddress(isWithCluster === true ? proposal : running, move);
+  return refused ?? checkVirtualIpSubnet(input, predicted, target) ?? ok(move);
+}
+
+/** Returns true if the node can follow its cluster with the addresses that it has recorded, or without recording any. */
+function needsNoNewAddress({ proposal, recorded, keptAddress }: AddressMoveInput, predicted: NetworkState): boolean {
+  const addresses = Object.values(recorded);
+  if (addresses.length > 0)
+    return addresses.every((one) => one === overlayNodeAddress(proposal) || hasLocalAddress(predicted, one));
+  // The k0s of a controller may be running at the kept address, which etcd and the workers then know.
+  const isKnownToOthers = proposal.role !== "worker" && proposal.role !== "single";
+  if (isKnownToOthers && keptAddress !== undefined) return false;
+  return selectNodeAddresses(proposal, predicted).nodeIp === undefined;
 }
 
 /** Returns the recorded address that is on a link. With an overlay, only VRRP uses one. */
@@ -146,18 +167,21 @@ function checkVirtualIpSubnet(
   if (ipRangesOverlap(`${address}/${prefix}`, vip)) return undefined;
   return refuseMove(
     `the virtual IP ${vip} is not in the subnet of ${address}/${prefix}`,
-    "choose an address in the subnet of the virtual IP, which cannot be changed",
+    `choose an address in the subnet of the virtual IP; ${MOVE_CLUSTER_HINT}`,
   );
 }
 
 /**
- * Removes the running document's static addresses from the network, because they survive only if the proposal lists
- * them again.
+ * Predicts the addresses that are the node's own after the move. A static address survives only if the proposal lists it
+ * again. The virtual IPs and an address that was kept from the previous router are not among them.
  */
-function withoutStaticAddresses({ links: entries = [] }: Document, { links, routes }: NetworkState): NetworkState {
-  const fixed = entries.flatMap(({ addresses }) => addresses.map((cidr) => cidr.split("/")[0] ?? cidr));
-  const stays = ({ address }: LinkAddress): boolean => !fixed.some((one) => isSameIpAddress(one, address));
-  return { links: links.map((link) => ({ ...link, addresses: link.addresses.filter(stays) })), routes };
+export function predictNetworkAfterMove({ running, proposal, network, keptAddress }: AddressMoveInput): NetworkState {
+  const fixed = (running.links ?? []).flatMap(({ addresses }) => addresses.map((cidr) => cidr.split("/")[0]));
+  const vips = running.role === "worker" ? [] : [getVirtualIp(running.ha), getVirtualIp(proposal.ha)];
+  const passing = [...fixed, ...vips, keptAddress].filter((address) => address !== undefined);
+  const stays = ({ address }: LinkAddress): boolean => !passing.some((one) => isSameIpAddress(one, address));
+  const links = network.links.map((link) => ({ ...link, addresses: link.addresses.filter(stays) }));
+  return predictNetworkState(proposal, { links, routes: network.routes });
 }
 
 function checkDocumentAllowsMove(document: Document, recorded: RecordedNodeIps): Result<never, AppError> | undefined {
@@ -207,10 +231,7 @@ function checkTargetAddress(
   const isEndpoint =
     from !== undefined && parseIp(endpoint ?? "") !== undefined && isSameIpAddress(endpoint ?? "", from);
   if (!isEndpoint || isSameIpAddress(from, to)) return undefined;
-  return refuseMove(
-    `the current address ${from} is cluster.endpoint, which cannot be changed`,
-    CHANGE_IP_BY_RESTORE_HINT,
-  );
+  return refuseMove(`the current address ${from} is cluster.endpoint, which all nodes connect to`, MOVE_CLUSTER_HINT);
 }
 
 /** Returns the endpoint that workers and kubeconfigs use for a controller, or undefined if they use its own address. */

@@ -23,7 +23,7 @@ import { rememberSecretContent } from "../former-secrets.ts";
 import { resolveSecretContent } from "../secret-content.ts";
 import { checkLinkChanges } from "../links.ts";
 import { checkVolumesChange } from "../volumes.ts";
-import { prepareAddressMove } from "../move/check.ts";
+import { prepareMove } from "../move/prepare.ts";
 import { PLAIN_MODE, type PreparedMode } from "../mode.ts";
 import { ADDRESS_MOVE_REFUSED_CODE } from "../move/plan.ts";
 import { planApplyFromNodeState, addHandEditsToPlan, addNextRunsToPlan } from "../plan-live.ts";
@@ -93,7 +93,7 @@ function parseDocuments({ host, state, parse }: ApplyDependencies, request: Appl
 
 async function prepareMode(node: ApplyDependencies, request: ParsedApply): Promise<Result<PreparedMode, AppError>> {
   const { mode } = request;
-  if (mode?.kind === "move") return prepareAddressMove(node, request, mode);
+  if (mode?.kind === "move") return prepareMove(node, request, mode);
   if (mode?.kind === "grow") return prepareGrowth(node, request, mode.endpoint);
   const generateKey = () => wireguardPrivateKeyFromBytes(node.host.random.bytes(32));
   return ok(mode?.kind === "tunnel" ? prepareTunnels(request, generateKey) : PLAIN_MODE);
@@ -161,7 +161,8 @@ async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Prom
 function checkPlan({ state }: ApplyDependencies, request: ParsedApply, plan: ApplyPlan): ApplyRefusal | undefined {
   const index = () => parseCachedReleaseIndex(state.meta.get("index"));
   const refusal = findApplyRefusal(plan, { ...request, index, handedOver: state.handover.done()?.stack });
-  const movesNothing = request.mode?.kind === "move" && plan.mode.kind !== "move" && plan.diff.result !== "unchanged";
+  const movesAlone = request.mode?.kind === "move" && request.mode.withCluster === undefined;
+  const movesNothing = movesAlone && plan.mode.kind !== "move" && plan.diff.result !== "unchanged";
   if (refusal !== undefined || !movesNothing) return refusal;
   const error = `this document does not change the node's address ${request.baseline.addresses.nodeIp}: apply it with \`cctl apply\`, or choose another of the node's addresses with --address; nothing was changed`;
   return applyRefusal(409, ADDRESS_MOVE_REFUSED_CODE, error);

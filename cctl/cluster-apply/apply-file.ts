@@ -26,6 +26,7 @@ import {
   formatResult,
   isPlanRefused,
 } from "./output.ts";
+import { continuesClusterMove } from "./plan/move-cluster.ts";
 import { planCluster } from "./plan/plan.ts";
 import { continuesRestore } from "./plan/restore.ts";
 import type { ApplyResult } from "./report.ts";
@@ -82,7 +83,7 @@ function showAndConfirm(
   { context, changes, initialStatuses, plans }: ApplySession,
   plan: ClusterPlan,
 ): Promise<Known<void>> {
-  const isAgreed = continuesRestore(plan, plans.at(-1));
+  const isAgreed = continuesRestore(plan, plans.at(-1)) || continuesClusterMove(plan, plans.at(-1));
   plans.push(plan);
   changes.include(plan.machines);
   for (const { label, status } of plan.machines) if (!initialStatuses.has(label)) initialStatuses.set(label, status);

@@ -19,7 +19,7 @@ const nameFlag = (name: string, help: string): FlagSpec => ({ name, value: "NAME
 export const REQUEST_FLAGS: readonly FlagSpec[] = [
   nameFlag("remove", "Drain, remove and reset this machine, which the file no longer lists"),
   nameFlag("replace", "Remove the member of this name, then join the file's machine in its place"),
-  nameFlag("move", "Move this machine to its new address, keeping its data"),
+  { ...nameFlag("move", "Move this machine to its new address, or all to a new subnet"), value: "NAME|all" },
   nameFlag("skip", "Leave out this machine, which is off; the next run catches it up"),
   PRUNE_FLAG,
   { name: "restore", help: "Restore the cluster from its newest good backup, onto blank machines" },
@@ -66,6 +66,9 @@ export function readApplyRequest(
     return fail("usage", "--rollback-data requires the name of an add-on or a manifest stack");
   if (flags.has("rollback-data") && flags.has("restore"))
     return fail("usage", "--rollback-data cannot be combined with --restore; restore the cluster first");
+  const other = ["restore", "grow"].find((flag) => flags.has(flag));
+  if (movesAll(args, cluster) && other !== undefined)
+    return fail("usage", `--move all cannot be combined with --${other}; run them one after the other`);
   const poweredOff = hasYesFlag ? readNames(args, "powered-off") : undefined;
   return ok({
     command: formatCommand("cctl cluster apply", args),
@@ -77,7 +80,10 @@ export function readApplyRequest(
     remove: readNames(args, "remove"),
     // A skipped machine is not touched, whatever another flag says.
     replace: new Set([...readNames(args, "replace")].filter((name) => !skip.has(name))),
-    move: readNames(args, "move"),
+    move: movesAll(args, cluster)
+      ? new Set(cluster.machines.map(({ name }) => name.toLowerCase()))
+      : readNames(args, "move"),
+    movesAll: movesAll(args, cluster),
     rollBackData,
     skip,
     prune: prune.value,
@@ -96,6 +102,12 @@ const readNames = ({ repeated }: ParsedArguments, flag: string): ReadonlySet<str
     (repeated?.get(flag) ?? []).flatMap((value) => value.split(",").flatMap((name) => name.trim().toLowerCase() || [])),
   );
 
+/** A machine may be named `all`. It is then meant, unless all other machines are named too. */
+function movesAll(args: ParsedArguments, { machines }: ClusterFile): boolean {
+  const [names, listed] = [readNames(args, "move"), machines.map(({ name }) => name.toLowerCase())];
+  return names.has("all") && (!listed.includes("all") || listed.every((name) => names.has(name)));
+}
+
 function checkNames(
   args: ParsedArguments,
   prefer: RestorePreferences,
@@ -108,6 +120,7 @@ function checkNames(
     const names = readNames(args, flag);
     if (args.flags.has(flag) && names.size === 0) return fail("usage", `--${flag} requires the name of a machine`);
     for (const name of names) {
+      if (flag === "move" && name === "all") continue;
       const checked = flag === "remove" ? checkRemovedName(name, listed) : checkListedName(flag, name, listed);
       if (!checked.ok) return checked;
     }

@@ -5,7 +5,7 @@ import type { RestorePreferences } from "../../api/restore-conflict.ts";
 import type { PrepareRestoreAnswer } from "../../api/restore.ts";
 import type { BackedUpVolume } from "../../api/volume-backup.ts";
 import type { PrepareVolumeRestoreBody, VolumeRestorePlan } from "../../api/volume-restore.ts";
-import type { ApplyAnswer, KubernetesNodeChange, ResetAnswer, ResetBody } from "../../api/wire.ts";
+import type { ApplyAnswer, ApplyBody, KubernetesNodeChange, ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
 import type { ValidatedBackup } from "../../lib/archive/model.ts";
 import { type AppError, flattenError } from "../../lib/core/app-error.ts";
@@ -40,6 +40,8 @@ export interface ApplyRequest {
   readonly replace: ReadonlySet<string>;
   readonly skip: ReadonlySet<string>;
   readonly move: ReadonlySet<string>;
+  /** True with `--move all`. `move` then has the name of every machine. */
+  readonly movesAll: boolean;
   /** The add-ons and stacks whose data goes back to before their change. */
   readonly rollBackData: ReadonlySet<string>;
   /** The manifest stacks from which objects may be deleted. */
@@ -169,6 +171,10 @@ export interface MachineMove {
   readonly place: NodeApiEndpoint;
   /** The new cluster address. */
   readonly to?: string;
+  /** The cluster's new endpoint, if all machines move. */
+  readonly endpoint?: string | undefined;
+  /** The `move` field of the apply. Absent if k0s need not restart. */
+  readonly request?: NonNullable<ApplyBody["move"]>;
   /** True if the machine has already lost its old address, and k0s is waiting for that. */
   readonly isStopped: boolean;
 }
@@ -275,6 +281,7 @@ export type ApplyPhase =
   | DeparturePhase<"reset">
   | MovePhase
   | MachinePhase<"reboot-moved">
+  | MachinePhase<"release-address">
   | MachinePhase<"store-secrets">
   | MachinePhase<"push-images">
   | MachinePhase<"add-storage">
@@ -293,8 +300,13 @@ export type ApplyPhase =
 export interface ClusterPlan extends ClusterSnapshot {
   readonly phases: readonly ApplyPhase[];
   /** Why another plan follows this one. Undefined if this is the last. */
-  readonly nextPlan: "restore" | "move" | "reset" | "members-unknown" | "unfinished" | undefined;
+  readonly nextPlan: "restore" | "move" | "move-cluster" | "reset" | "members-unknown" | "unfinished" | undefined;
+  /** The steps of a cluster's move that the next plans take without asking again. */
+  readonly laterSteps?: readonly string[];
 }
+
+export const leavesChangesToNextPlan = (nextPlan: ClusterPlan["nextPlan"]): boolean =>
+  nextPlan === "move" || nextPlan === "move-cluster" || nextPlan === "reset";
 
 export const isController = ({ machine }: Pick<FoundMachine, "machine">): boolean => machine.role !== "worker";
 

@@ -28,6 +28,7 @@ import {
   isNamedIn,
   listSkippedMachines,
   listUnlistedMembers,
+  leavesChangesToNextPlan,
   needsFirstBoot,
 } from "./model.ts";
 import { listMachineConflicts } from "./plan/conflicts.ts";
@@ -103,7 +104,7 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
 }
 
 export const listApplications = ({ applications = [], nextPlan }: ClusterPlan): readonly ApplicationPlan[] =>
-  nextPlan === "reset" || nextPlan === "move" ? [] : applications;
+  leavesChangesToNextPlan(nextPlan) ? [] : applications;
 
 function explainMissingReset({ flag, member }: Departure, { machines }: ClusterPlan): string {
   if (flag === "remove")
@@ -327,13 +328,14 @@ export function formatPeersForHub({ cluster, machines, departures }: ClusterPlan
 const NEXT_PLAN_STEPS = {
   restore: "wait until the backup's workload runs",
   move: "plan again after the move, to make the other changes",
+  "move-cluster": "plan again, if the file has other changes",
   reset: "plan again after the reset, to join the cluster and to make the other changes",
   "members-unknown": "plan again when the cluster's members are known, to remove or replace machines",
   unfinished: "plan again, because the file or another machine has changed since these machines got their documents",
 };
 
-export const listSteps = ({ phases, nextPlan }: ClusterPlan): readonly string[] =>
-  phases.flatMap(({ steps }) => steps).concat(nextPlan ? NEXT_PLAN_STEPS[nextPlan] : []);
+export const listSteps = ({ phases, nextPlan, laterSteps = [] }: ClusterPlan): readonly string[] =>
+  phases.flatMap(({ steps }) => steps).concat(laterSteps, nextPlan ? NEXT_PLAN_STEPS[nextPlan] : []);
 
 /** The question repeats what cannot be undone. */
 export function formatQuestion(plan: ClusterPlan): string {

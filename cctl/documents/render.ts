@@ -59,7 +59,7 @@ export function renderClusterDocuments<M extends SeenMachine>(
   const facts = new Map<string, MachineFacts>();
   for (const [index, one] of machines.entries()) {
     const { machine, status, current } = one;
-    const host = findLanHost(site, machine.name, machine.address ?? one.pin.address);
+    const host = findLanHost(site, machine.name, machine.address ?? status.keptAddress?.lease ?? one.pin.address);
     // The document of the controller that created the cluster has no join, which a worker needs.
     const isUsable = status.bootstrapped && (machine.role !== "worker" || status.role === "worker");
     facts.set(machine.name, {

@@ -55,7 +55,7 @@ export async function releaseKeptAddress(
   if (uses.value.length > 0) {
     const message = `cannot release ${address}, because these are still in ${formatSubnet(record.value)}: ${uses.value.join(", ")}`;
     return fail("conflict", message, {
-      hint: "change them in the cluster file, and run `cctl cluster apply -f FILE --move`",
+      hint: "change them in the cluster file, and run `cctl cluster apply -f FILE --move all`",
     });
   }
   // The record goes last, so that an interrupted release can be repeated.

@@ -28,7 +28,7 @@ import { type ApplyRequest, type FoundMachine, type Trust, isNamedIn, mayBeRepla
 import { suggestWithoutMachines } from "../plan/select.ts";
 import { type ApplySession, interruptedFailure } from "../session.ts";
 import { explainMissingRoute, probeRoutesToMachine } from "./hub-locate.ts";
-import { type Responder, connectToMachine, probeAddresses, probeFormerAddresses } from "./locate.ts";
+import { type Responder, connectToMachine, probeAddresses, probeFormerAddresses, probeNewLeases } from "./locate.ts";
 
 interface Sighting {
   readonly machine: ClusterMachine;
@@ -144,7 +144,8 @@ async function lookForMachine(session: ApplySession, machine: ClusterMachine): P
   const pins = await context.store.nodes();
   if (!pins.ok) return pins;
   const { addresses, responders: listed } = await probeRoutesToMachine(session, machine, pins.value);
-  const responders = listed.length > 0 ? listed : await probeFormerAddresses(session, machine, pins.value);
+  const probeElsewhere = machine.address === undefined ? probeNewLeases : probeFormerAddresses;
+  const responders = listed.length > 0 ? listed : await probeElsewhere(session, machine, pins.value);
   const mac = netboot === undefined ? undefined : machine.mac;
   for (const responder of responders) {
     const recognized = await recognizeResponder(session, machine, responder);

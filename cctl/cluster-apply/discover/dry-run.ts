@@ -47,7 +47,8 @@ export async function dryRunMachines(
     if (!tried.ok) return tried;
     const planned = planFromDryRun(one, tried.value, request, endpoint);
     if (!one.status.bootstrapped) return ok(planned);
-    if (!isNamedIn(request.replace, one.machine)) return dryRunMove(planned, tried.value, request);
+    if (!isNamedIn(request.replace, one.machine))
+      return request.movesAll ? ok(planned) : dryRunMove(planned, tried.value, request);
     return needsReset(planned, facts) ? prepareReplacement(one, readSecret) : ok(planned);
   };
   const planned = await mapConcurrently(machines, async (one): Promise<Known<PlannedMachine>> => {
@@ -64,7 +65,7 @@ export async function dryRunMachines(
 }
 
 /** Any other error is the node's refusal. */
-const isRequestFailure = (error: AppError): boolean =>
+export const isRequestFailure = (error: AppError): boolean =>
   hasErrorCode(error, "unreachable", "interrupted", "not-authorised");
 
 /** Only secrets that the document refers to are read, so a node cannot request any other file. */
@@ -122,10 +123,15 @@ async function dryRunMove(one: PlannedMachine, dryRun: DryRun, request: ApplyReq
   const body = buildMoveDryRun(one, dryRun, request);
   const planned = body && (await planNodeMove(one.client, body));
   if (planned?.ok === false && isRequestFailure(planned.error)) return planned;
-  const config = one.status.config.state === "pending" ? await one.client.get("/v1/config/status") : undefined;
+  const hasMoved = await readHasMoved(one);
+  return hasMoved.ok ? ok(planNewAddress(one, { ...dryRun, planned, hasMoved: hasMoved.value }, request)) : hasMoved;
+}
+
+/** Returns true if the machine has moved, and its pods still use the old address. */
+export async function readHasMoved({ status, client }: PlannedMachine): Promise<Known<boolean>> {
+  const config = status.config.state === "pending" ? await client.get("/v1/config/status") : undefined;
   if (config?.ok === false) return config;
-  const hasMoved = config?.value.json.reasons.some(({ code }) => code === "moved") === true;
-  return ok(planNewAddress(one, { ...dryRun, planned, hasMoved }, request));
+  return ok(config?.value.json.reasons.some(({ code }) => code === "moved") === true);
 }
 
 async function dryRunStorage(

@@ -1,10 +1,16 @@
 /** Finds the address at which a machine of the file responds. */
-import { type ClusterMachine, getMachineEndpoint, listLinkAddresses } from "../../../config/cluster/model.ts";
+import {
+  type ClusterMachine,
+  getMachineEndpoint,
+  isControllerMachine,
+  listLinkAddresses,
+} from "../../../config/cluster/model.ts";
 import { getTreeValue } from "../../../config/cluster/tree.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../../../lib/core/node-address.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { createNodeClient } from "../../client/client.ts";
 import type { Known } from "../../engine/model.ts";
+import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { findRecordedPin, hasOtherRecordedMac } from "../../store/cluster-select.ts";
 import { type PinnedNode, type ResolvedNode, isNameShared } from "../../store/pins.ts";
 import { withUnsavedNode } from "../../store/store.ts";
@@ -61,6 +67,30 @@ export async function probeFormerAddresses(
     .flatMap((pin) => (pin.fingerprint === known?.fingerprint ? (getMachineEndpoint(pin) ?? []) : []))
     .filter((address) => address.host !== host);
   return (await probeAddresses(session, former)).filter(({ fingerprint }) => fingerprint === known?.fingerprint);
+}
+
+/**
+ * Looks for a machine without an address in the file after the router was replaced. The controllers have seen the new
+ * leases of their members, and the machine's fingerprint identifies it among them.
+ */
+export async function probeNewLeases(
+  session: ApplySession,
+  machine: ClusterMachine,
+  pins: readonly PinnedNode[],
+): Promise<readonly Responder[]> {
+  const { cluster, record, initialPins, request } = session;
+  const known = findRecordedPin(pins, record.get(), machine) ?? initialPins.get(machine.name);
+  if (known === undefined) return [];
+  const controllers = cluster.machines.filter((each) => isControllerMachine(each) && !isNamedIn(request.skip, each));
+  const leases = await mapConcurrently(controllers, async (controller) => {
+    const [responder] = await probeAddresses(session, [getMachineEndpoint(controller) ?? []].flat());
+    if (responder === undefined || !pins.some(({ fingerprint }) => fingerprint === responder.fingerprint)) return [];
+    const connected = await connectToMachine(session, controller, responder);
+    const status = connected.ok ? await connected.value.client.get("/v1/node") : connected;
+    return status.ok ? (status.value.json.keptAddress?.members ?? []).map(({ address }) => address) : [];
+  });
+  const addresses = [...new Set(leases.flat())].flatMap((address) => getMachineEndpoint({ address }) ?? []);
+  return (await probeAddresses(session, addresses)).filter(({ fingerprint }) => fingerprint === known.fingerprint);
 }
 
 /** Connects to each address without sending anything, and returns those that respond, locked nodes last. */

@@ -17,7 +17,7 @@ import { executeStorageAdditions } from "./add-storage.ts";
 import { restoreFounder, runFirstBoots } from "./first-boots.ts";
 import { growCluster } from "./grow.ts";
 import { executeProfileRestarts } from "./load-profile.ts";
-import { executeMoves, executeReboots } from "./move-machines.ts";
+import { executeMoves, executeReboots, releaseAddresses } from "./move-machines.ts";
 import { drainMachines, makeLastCopies, removeMembers, resetMachines } from "./remove-machines.ts";
 import { executeNodeUpdates } from "./update-nodes.ts";
 import { pushImageBundles } from "./uploads.ts";
@@ -43,6 +43,7 @@ export function executeClusterPlan(session: ApplySession, plan: ClusterPlan): Pr
     reset: (run, phase) => resetMachines(session, run, phase),
     move: (run, phase) => executeMoves(session, run, phase),
     "reboot-moved": executeReboots,
+    "release-address": releaseAddresses,
     "store-secrets": storeSecrets,
     "push-images": pushImageBundles,
     "add-storage": executeStorageAdditions,

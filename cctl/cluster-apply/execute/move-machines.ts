@@ -10,6 +10,7 @@ import { failuresToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import type { Run } from "../../engine/run.ts";
 import { inspectNode } from "../../engine/snapshot.ts";
+import { MAX_CONCURRENT_NODES } from "../../nodes/many-nodes.ts";
 import { sendConfirmWithProgress } from "../../shell/follow.ts";
 import type { MachinePhase, MovePhase, MovingMachine, PlannedMachine } from "../model.ts";
 import type { ApplySession } from "../session.ts";
@@ -20,7 +21,7 @@ const QUORUM_RETRY = { retryForMs: 2 * 60_000 };
 const REBOOT_TIMEOUT_MS = 15 * 60_000;
 
 export async function executeMoves(
-  { record }: ApplySession,
+  session: ApplySession,
   run: Run,
   { nodes }: MovePhase,
 ): Promise<Result<void, AppError>> {
@@ -28,15 +29,17 @@ export async function executeMoves(
   const failures = await forEachNode(run, nodes, {
     quorumRetry: QUORUM_RETRY,
     async work(node) {
-      const { kind, to = node.move.place.host } = node.move;
+      const { kind, request, to = node.move.place.host } = node.move;
       run.report(node.label, `moving to ${to}`);
-      moved.add(node.label);
+      // When the whole cluster moves, cctl already reaches each machine at its new address.
+      if (request?.withCluster === undefined) moved.add(node.label);
       const result = await (kind === "unconfirmed" ? confirmMove(run, node) : moveMachine(run, node, moved));
-      if (result.ok) run.changes.set(node, "move", `to ${to} done`);
+      const isSecondAddress = session.request.movesAll && request === undefined;
+      if (result.ok) run.changes.set(node, "move", isSecondAddress ? `started, with ${to} added` : `to ${to} done`);
       else if (hasErrorCode(result.error, "rolled-back")) run.changes.set(node, "move", "failed and was rolled back");
       // The next plan cannot see the new address if it finds the machine through its tunnel.
       const host = node.isThroughTunnel === true && node.machine.address === undefined ? node.move.to : undefined;
-      return result.ok && host !== undefined ? record.save([[node.machine.name, { host }]]) : result;
+      return result.ok && host !== undefined ? session.record.save([[node.machine.name, { host }]]) : result;
     },
   });
   return failuresToResult(failures, (label) => `failed to move ${label}`);
@@ -65,12 +68,14 @@ async function moveMachine(
   const body = {
     document: moveText,
     confirmWithin: DEFAULT_MOVE_TIME_LIMIT,
-    ...(move.kind === "cluster-address" && { move: {} }),
+    ...(move.request && { move: move.request }),
   };
   const plan = await planNodeMove(client, body);
   if (!plan.ok) return plan;
   const target = { address: getMachineEndpoint(pin) ?? move.place, pinned: client.pin };
-  const controllers = run.controllers.flatMap((one) => (moved.has(one.label) ? [] : one.client));
+  const controllers = run.controllers.flatMap((one) =>
+    moved.has(one.label) || one.label === node.label ? [] : one.client,
+  );
   run.changes.set(node, "move", "started; unless it was confirmed, it rolls back automatically");
   const place = node.isThroughTunnel === true ? target.address : move.place;
   const result = await moveNode(run.context, { target, place, body, plan: plan.value, controllers });
@@ -102,6 +107,20 @@ export async function executeReboots(
     },
   });
   return failuresToResult(failures, (label) => `failed to reboot ${label} after its move`);
+}
+
+export async function releaseAddresses(
+  run: Run,
+  { nodes }: MachinePhase<"release-address">,
+): Promise<Result<void, AppError>> {
+  const failures = await forEachNode(run, nodes, {
+    batchSize: MAX_CONCURRENT_NODES,
+    async work(node) {
+      const released = await node.client.post("/v1/lifecycle/release-address", {});
+      return run.changes.track(node, "old address", "released", released);
+    },
+  });
+  return failuresToResult(failures, (label) => `failed to release the old address of ${label}`);
 }
 
 /** A node reports `moved` until its next boot. With a CNI of the operator's own, it may never have been Ready. */

@@ -2,17 +2,11 @@
  * Plans the phases of `--move`. Only the firewalls change beforehand. The mesh endpoints and VRRP peers follow in the
  * next plan, because new VRRP peers restart a controller, and etcd may not spare one until the moved one is back.
  */
-import { parse } from "yaml";
-import { isInAnyRange, parseIp } from "../../../config/ip.ts";
-import { type DocumentFieldPath, getValueAtPath } from "../../../config/path.ts";
-import { withDocumentField } from "../../../config/with-field.ts";
 import { MAX_CONCURRENT_NODES } from "../../nodes/concurrency-limit.ts";
 import { formatLabels, runsControlPlane } from "../../engine/model.ts";
 import type { NodeChange } from "../../engine/rolling-change.ts";
-import type { ApplyPhase, ClusterSnapshot, MovingMachine, PlannedMachine } from "../model.ts";
-
-/** The fields that must change together with the address for the node to stay reachable and to resolve names. */
-const ADDRESS_FIELDS: readonly DocumentFieldPath[] = [["links"], ["dns"], ["api", "listen"], ["node", "addresses"]];
+import type { ApplyPhase, ClusterSnapshot, MovePhase, MovingMachine } from "../model.ts";
+import { admitNewAddresses, renderMove } from "./move-documents.ts";
 
 /** A change of the firewall's members restarts nothing. The ordinary dry run has checked the same rules. */
 const FIREWALL_PLAN = {
@@ -23,23 +17,6 @@ const FIREWALL_PLAN = {
   consequences: [],
   warnings: [],
 } as const;
-
-function withField(text: string, path: DocumentFieldPath, value: unknown): string {
-  const edited = withDocumentField(text, path, value);
-  if (!edited.ok) throw new Error(edited.error.message);
-  return edited.value;
-}
-
-/** Returns the node's running document, with the new addresses of the other machines among its firewall's members. */
-function admitNewAddresses({ machines }: ClusterSnapshot, { label, current }: PlannedMachine): string {
-  const { text = "", document } = current ?? {};
-  if (document?.firewall === undefined) return text;
-  const { members = [] } = document.firewall;
-  const added = machines
-    .flatMap(({ move, ...other }) => (move === undefined || other.label === label ? [] : (move.to ?? move.place.host)))
-    .filter((address) => parseIp(address) !== undefined && !isInAnyRange(members, address));
-  return added.length === 0 ? text : withField(text, ["firewall", "members"], [...members, ...added]);
-}
 
 export function openFirewalls(snapshot: ClusterSnapshot): ApplyPhase {
   const nodes = snapshot.machines.flatMap((one): readonly NodeChange[] => {
@@ -60,24 +37,18 @@ export function openFirewalls(snapshot: ClusterSnapshot): ApplyPhase {
   };
 }
 
-/** Returns the document for the move, which has none of the file's other changes. */
-function renderMoveDocument(snapshot: ClusterSnapshot, one: PlannedMachine): string {
-  const running = admitNewAddresses(snapshot, one);
-  const [before, after] = [running, one.text].map((text): unknown => parse(text, { merge: true }));
-  return ADDRESS_FIELDS.reduce((text, path) => {
-    const value = getValueAtPath(after, path);
-    return value === undefined && getValueAtPath(before, path) === undefined ? text : withField(text, path, value);
-  }, running);
-}
-
 /** Returns true if the move takes a working controller away for a while. */
 const interruptsController = (one: MovingMachine): boolean =>
   runsControlPlane(one) && !one.move.isStopped && one.move.kind !== "unconfirmed";
 
-export function moveMachines(snapshot: ClusterSnapshot): ApplyPhase {
-  const moving = snapshot.machines.flatMap((one) =>
-    one.move === undefined ? [] : { ...one, move: one.move, moveText: renderMoveDocument(snapshot, one) },
+export const moveMachines = (snapshot: ClusterSnapshot): ApplyPhase =>
+  toMovePhase(
+    snapshot.machines.flatMap((one) =>
+      one.move === undefined ? [] : { ...one, move: one.move, moveText: renderMove(snapshot, one) },
+    ),
   );
+
+export function toMovePhase(moving: readonly MovingMachine[]): MovePhase {
   // The controllers that are down come first: the other moves need etcd, and a worker needs an API server.
   const rank = (one: MovingMachine): number => (runsControlPlane(one) ? Number(interruptsController(one)) : 2);
   const nodes = moving.toSorted((a, b) => rank(a) - rank(b));

@@ -10,7 +10,7 @@ import { canHaveMultipleControllers } from "../../../diff/cluster-content.ts";
 import { findRefusal } from "../../../lib/core/app-error.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { parseJson } from "../../../lib/core/json.ts";
-import { formatNodeAddress } from "../../../lib/core/node-address.ts";
+import { type NodeApiEndpoint, formatNodeAddress } from "../../../lib/core/node-address.ts";
 import { addressAfterMove, isOldAddress } from "../../actions/move-address.ts";
 import { toPruneFields } from "../../actions/prune.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
@@ -26,7 +26,7 @@ import {
 import { changesSharedSettings } from "./lint.ts";
 import type { DryRun } from "./machine.ts";
 
-const assignsAddress = ({ links = [] }: Document, host: string): boolean =>
+export const assignsAddress = ({ links = [] }: Document, host: string): boolean =>
   parseIp(host) !== undefined &&
   links.some(({ addresses }) => addresses.some((cidr) => isSameIpAddress(cidr.split("/")[0] ?? cidr, host)));
 
@@ -71,11 +71,7 @@ export function planNewAddress(
   const move: MachineMove = { place, kind: "links", isStopped: false };
   if (!isAway && hasUnconfirmedMove(one, current.document, place.host, request))
     return requireFlag({ ...one, problems: [] }, { ...move, kind: "unconfirmed" }, request);
-  if (isAway && !assignsAddress(document, place.host)) {
-    const message = `it responds at ${found.host}, and its links in the file do not give it the address ${place.host}`;
-    const hint = `add that address to its links; or change its DHCP reservation, run \`cctl reboot ${one.client.name}\` and run this command again`;
-    return { ...one, problems: [planProblem("cannot-move", message, hint)] };
-  }
+  if (isAway && !assignsAddress(document, place.host)) return refuseUnassignedAddress(one, place);
   if (planned?.ok === true && planned.value.move !== undefined)
     return withPlannedMove(
       one,
@@ -91,6 +87,12 @@ export function planNewAddress(
   if (planned.ok || !(isRefused || isWanted)) return one;
   const problem = problemFromError(stripNodeNameFromError(one.client.label, planned.error));
   return { ...one, problems: isWanted ? [problem] : [...one.problems, problem] };
+}
+
+export function refuseUnassignedAddress(one: PlannedMachine, { host }: NodeApiEndpoint): PlannedMachine {
+  const message = `it responds at ${getMachineEndpoint(one.pin)?.host}, and its links in the file do not give it the address ${host}`;
+  const hint = `add that address to its links; or change its DHCP reservation, run \`cctl reboot ${one.client.name}\` and run this command again`;
+  return { ...one, problems: [planProblem("cannot-move", message, hint)] };
 }
 
 /** Earlier releases can move a lone controller, but do not know `skipQuorumCheck`. */
@@ -109,7 +111,7 @@ function withPlannedMove(
     return { ...one, problems: [planProblem("cannot-move", message, `change its address to ${to}`)] };
   }
   const problems = one.problems.filter(({ code }) => code === "secret-missing");
-  const planned = { ...move, kind: "cluster-address", to, isStopped: stopped } as const;
+  const planned = { ...move, kind: "cluster-address", to, isStopped: stopped, request: {} } as const;
   return requireFlag({ ...one, answer, problems }, planned, request);
 }
 

@@ -13,6 +13,7 @@ import {
   type Departure,
   type PlannedMachine,
   isController,
+  leavesChangesToNextPlan,
   needsFirstBoot,
   problemFromError,
   toSecretsField,
@@ -22,6 +23,7 @@ import { lintGrowth, listGrowingControllers, takesPartInGrowth, withGrowth } fro
 import { changesOnlyNode, updateKubernetesNodes } from "./labels.ts";
 import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
 import { moveMachines, openFirewalls, rebootMovedMachines } from "./move.ts";
+import { isClusterMoveOpen, lintClusterMove, moveCluster, releaseKeptAddresses } from "./move-cluster.ts";
 import { type InterimDocuments, planInterimDocuments } from "./pulls.ts";
 import { lintRestore, listBackedUpWorkers } from "./restore.ts";
 import { lintSpace } from "./space.ts";
@@ -42,7 +44,6 @@ export function planCluster(found: ClusterSnapshot): ClusterPlan {
     removeDeadMembers(snapshot),
     rollBackInterruptedChanges(snapshot),
   ];
-  const moving = [openFirewalls(snapshot), moveMachines(snapshot)];
   const leaving = [
     rebootMovedMachines(snapshot),
     drainLeavingMachines(snapshot),
@@ -60,12 +61,15 @@ export function planCluster(found: ClusterSnapshot): ClusterPlan {
     joinNewMachines(snapshot),
     updateKubernetesNodes(snapshot),
     loadWorkerProfile(snapshot),
+    releaseKeptAddresses(snapshot),
   ];
   const problems = [
     ...snapshot.problems,
     // A plan that resets or moves machines leaves the applications to the next one.
-    ...(nextPlan === "move" || nextPlan === "reset" ? [] : listApplicationProblems(snapshot)),
-    ...[lintCluster, lintGrowth, lintRestore, lintConflicts, lintSpace].flatMap((lint) => lint(snapshot)),
+    ...(leavesChangesToNextPlan(nextPlan) ? [] : listApplicationProblems(snapshot)),
+    ...[lintCluster, lintGrowth, lintClusterMove, lintRestore, lintConflicts, lintSpace].flatMap((lint) =>
+      lint(snapshot),
+    ),
   ];
   const planOf = (...phases: readonly ApplyPhase[]): ClusterPlan => ({
     ...snapshot,
@@ -75,19 +79,19 @@ export function planCluster(found: ClusterSnapshot): ClusterPlan {
   });
   if (nextPlan === "restore") return planOf(pushImages(snapshot), restoreCluster(snapshot, staying));
   // The other changes wait for a plan that knows the machines' new addresses, or their new keys after a reset.
-  if (nextPlan === "move") return planOf(...repairs, ...moving);
+  if (nextPlan === "move") return planOf(...repairs, openFirewalls(snapshot), moveMachines(snapshot));
+  if (nextPlan === "move-cluster") {
+    const { phases, later } = moveCluster(snapshot);
+    return { ...planOf(...repairs, ...phases), laterSteps: later };
+  }
   if (nextPlan === "reset") return planOf(...repairs, ...leaving);
   return planOf(...repairs, ...leaving, ...staying);
 }
 
-function findReasonToPlanAgain({
-  machines,
-  members,
-  request,
-  isUnfinished,
-  restore,
-}: ClusterSnapshot): ClusterPlan["nextPlan"] {
+function findReasonToPlanAgain(snapshot: ClusterSnapshot): ClusterPlan["nextPlan"] {
+  const { machines, members, request, isUnfinished, restore } = snapshot;
   if (restore !== undefined) return "restore";
+  if (isClusterMoveOpen(snapshot)) return "move-cluster";
   if (machines.some(({ action }) => action === "move")) return "move";
   if (machines.some(({ action }) => action === "replace")) return "reset";
   if (!members.ok && request.remove.size + request.replace.size > 0) return "members-unknown";

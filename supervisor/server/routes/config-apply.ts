@@ -68,6 +68,10 @@ export const applyRequestBodySchema = z.strictObject({
         .boolean()
         .optional()
         .meta({ description: "in a dry run, do not require the other controllers to be reachable yet" }),
+      withCluster: z.strictObject({ apiHost: hostnameOrIpSchema.optional() }).optional().meta({
+        description:
+          "all machines move to another subnet: cluster.endpoint and ha.virtualIP may change, and a worker switches to apiHost",
+      }),
     })
     .optional()
     .meta({ description: "also change the address by which the cluster knows the node; requires confirmWithin" }),

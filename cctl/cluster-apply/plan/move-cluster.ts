@@ -1,0 +1,133 @@
+/**
+ * Plans `--move all`, which takes a whole cluster to another subnet. No machine gives up its old address until all have
+ * moved, so they reach each other throughout, also after a power loss. Each stage follows from what the machines report:
+ *
+ * 1. A machine with static links gets its new address beside the old one. With DHCP, the node has kept its old lease.
+ * 2. The controllers and then the workers switch to their new addresses and to the new endpoint.
+ * 3. An ordinary plan reboots the machines whose pods need that, applies the file and releases the kept addresses.
+ */
+import { isClusterAddressField } from "../../../diff/growth.ts";
+import type { Finding } from "../../../lib/core/finding.ts";
+import { formatLabels, runsControlPlane } from "../../engine/model.ts";
+import {
+  type ApplyPhase,
+  type ClusterPlan,
+  type ClusterSnapshot,
+  type MovingMachine,
+  type PlannedMachine,
+  listSkippedControllers,
+  listUnlistedMembers,
+  planProblem,
+} from "../model.ts";
+import { MEMBERS_UNKNOWN_HINT } from "./lint.ts";
+import { openFirewalls, toMovePhase } from "./move.ts";
+import { needsSecondAddress, renderSecondAddress, renderSwitch } from "./move-documents.ts";
+
+/** Returns true while stage 1 or 2 has work, or an interrupted change hides whether it has. */
+export const isClusterMoveOpen = ({ request, machines }: ClusterSnapshot): boolean =>
+  request.movesAll && machines.some(({ action, pending }) => action === "move" || pending !== undefined);
+
+const listMoving = ({ machines }: ClusterSnapshot, renderText: (one: PlannedMachine) => string): MovingMachine[] =>
+  machines.flatMap((one) => (one.move === undefined ? [] : { ...one, move: one.move, moveText: renderText(one) }));
+
+/** Returns the phases of the first stage that is open. The operator agrees now to the steps of the later ones. */
+export function moveCluster(snapshot: ClusterSnapshot): { phases: readonly ApplyPhase[]; later: readonly string[] } {
+  const { machines } = snapshot;
+  const unconfirmed = listMoving(snapshot, () => "").filter(({ move }) => move.kind === "unconfirmed");
+  const second = machines.filter(needsSecondAddress).map((one): MovingMachine => {
+    const move = { kind: "links", place: one.move?.place ?? { host: "", port: 0 }, isStopped: false } as const;
+    return { ...one, move, moveText: renderSecondAddress(snapshot, one) };
+  });
+  const switching = listMoving(snapshot, (one) => renderSwitch(snapshot, one)).filter(({ move }) => move.request);
+  const controllers = switching.filter(runsControlPlane);
+  const backedUp = [controllers.find(({ move }) => !move.isStopped) ?? controllers[0] ?? []].flat();
+  const switches: readonly ApplyPhase[] = [
+    {
+      kind: "backup",
+      nodes: backedUp,
+      stops: [],
+      steps: [`back up ${formatLabels(backedUp)} to the current directory`],
+    },
+    openFirewalls(snapshot),
+    { ...toMovePhase(switching), steps: describeSwitches(switching) },
+  ];
+  const later = (phases: readonly ApplyPhase[]): readonly string[] => [
+    ...phases.flatMap(({ nodes, steps }) => (nodes.length === 0 ? [] : steps)),
+    ...describeLastStage(machines),
+  ];
+  if (machines.some(({ pending }) => pending !== undefined))
+    return { phases: [toMovePhase(unconfirmed)], later: later(switches) };
+  if (second.length === 0) return { phases: switches, later: later([]) };
+  const steps = [`add the new address beside the old one on ${formatLabels(second)}`];
+  return { phases: [{ kind: "move", nodes: second, stops: [], steps }], later: later(switches) };
+}
+
+function describeSwitches(nodes: readonly MovingMachine[]): readonly string[] {
+  return toMovePhase(nodes).nodes.map(({ label, move: { to, endpoint } }) => {
+    const changes = [to && `its address ${to}`, endpoint && `the endpoint ${endpoint}`].filter(Boolean);
+    return `restart k0s on ${label} with ${changes.join(" and ")}`;
+  });
+}
+
+function describeLastStage(machines: readonly PlannedMachine[]): readonly string[] {
+  const rebooting = machines.filter(({ answer, needsReboot }) => answer?.move?.needsReboot ?? needsReboot);
+  return [
+    ...(rebooting.length === 0
+      ? []
+      : [`reboot ${formatLabels(rebooting)}, one at a time and without a drain, so that pods use the new addresses`]),
+    `take the old addresses off ${formatLabels(machines.filter(({ status }) => status.bootstrapped))}`,
+  ];
+}
+
+export function releaseKeptAddresses({ request, machines }: ClusterSnapshot): ApplyPhase {
+  const nodes = machines.filter(({ status, action }) => request.movesAll && status.keptAddress && action !== "replace");
+  return { kind: "release-address", nodes, stops: [], steps: [`release the old address of ${formatLabels(nodes)}`] };
+}
+
+/** A member that misses the move finds no controller at the addresses that it knows. */
+export function lintClusterMove(snapshot: ClusterSnapshot): readonly Finding[] {
+  if (!snapshot.request.movesAll) return [];
+  const { request, machines } = snapshot;
+  const skipped = listSkippedControllers(snapshot).map(({ name }) => name);
+  if (skipped.length > 0) {
+    const hint =
+      "start it and leave out --skip; if it is gone for good, delete it from the file and pass --remove NAME";
+    return [planProblem("controller-skipped", `cannot skip ${skipped.join(", ")}: all controllers must move`, hint)];
+  }
+  const unlisted = listUnlistedMembers(snapshot);
+  if (!unlisted.ok) {
+    // A controller that waits for its old address, or for a rollback, can list the members only afterward.
+    const isStopped = machines.filter(runsControlPlane).every(({ move }) => move?.isStopped === true);
+    if (isStopped || machines.some(({ pending }) => pending !== undefined)) return [];
+    const message = "cannot move the cluster while its members are unknown: no controller could list them";
+    return [planProblem("members-unknown", message, MEMBERS_UNKNOWN_HINT)];
+  }
+  const missing = unlisted.value.map(({ name }) => name);
+  if (missing.length === 0) return [];
+  const message = `all machines must move together, but the file lacks ${missing.join(", ")}`;
+  return [
+    planProblem("not-all", message, `list them, or remove them: ${[request.command, ...missing].join(" --remove ")}`),
+  ];
+}
+
+const MOVE_PHASES: ReadonlySet<ApplyPhase["kind"]> = new Set([
+  "roll-back",
+  "backup",
+  "move",
+  "reboot-moved",
+  "rolling-change",
+  "release-address",
+] as const);
+const MOVED_FIELD = /^(?:address|endpoint|links|dns|node\.addresses|api\.listen|firewall|ha\.unicastPeers|wireguard)\b/;
+
+/** Returns true if the plan has only steps of the move that the operator has agreed to. Any other change is shown first. */
+export function continuesClusterMove(plan: ClusterPlan, agreed: ClusterPlan | undefined): boolean {
+  if (agreed?.nextPlan !== "move-cluster" || !plan.phases.every(({ kind }) => MOVE_PHASES.has(kind))) return false;
+  return plan.machines.every((one) => {
+    const before = agreed.machines.find(({ pin }) => pin.fingerprint === one.pin.fingerprint);
+    const fields = plan.nextPlan === "move-cluster" ? [] : (one.answer?.fields ?? []);
+    return (
+      before?.text === one.text && fields.every(({ path }) => MOVED_FIELD.test(path) || isClusterAddressField(path))
+    );
+  });
+}
