@@ -31,7 +31,6 @@ function createMachine(savedSeconds = LAST) {
       date() { if [ "$1" = -s ]; then echo "\${2#@}" >"$root/now"; else cat "$root/now"; fi; }
       sleep() { slept=$((slept + $1)); ${onSleep}; }
       sync() { :; }
-      grep() { [ "$slept" -gt "\${online_after:-0}" ]; }
       systemctl() { echo "systemctl $*" >>"$root/log"; }
       notify() { echo "ready after $slept s" >>"$root/log"; }
       alias systemd-notify=notify
@@ -56,7 +55,7 @@ function createMachine(savedSeconds = LAST) {
   save(savedSeconds);
   put(EPOCH);
   utimesSync(root + EPOCH, BUILT, BUILT);
-  return { read, run, boot };
+  return { put, read, run, boot };
 }
 
 test.each([
@@ -83,24 +82,47 @@ test("a time in the future stays suspect across boots, until the hardware clock 
 
 const touchAfter = (seconds: number, path: string): string =>
   `[ "$slept" -lt ${seconds} ] || { mkdir -p "$root${dirname(path)}"; touch "$root${path}"; }`;
+const NETIF = "/run/systemd/netif";
+const linkState = (state: string, required: string): string => `OPER_STATE=${state}\nREQUIRED_FOR_ONLINE=${required}\n`;
+const leaseAfter = (seconds: number): string =>
+  `[ "$slept" -ne ${seconds + 2} ] || printf '${linkState("routable", "yes")}' >"$root${NETIF}/links/2"`;
 const RESTART_TIMERS = "systemctl --no-block try-restart corium-*.timer";
 
 test.each([
-  ["NTP responds", touchAfter(10, SYNCHRONIZED), ["ready after 10 s"]],
+  ["NTP responds", "yes", touchAfter(10, SYNCHRONIZED), ["ready after 10 s"]],
   [
     "the node was online for 2 min",
-    `online_after=60; ${touchAfter(900, CLOCK_SET_MARKER_PATH)}`,
+    "yes",
+    `${leaseAfter(60)}; ${touchAfter(900, CLOCK_SET_MARKER_PATH)}`,
     [`ready after ${60 + SUSPECT_CLOCK_WAIT_MS / 1000} s`, RESTART_TIMERS],
   ],
   [
-    "10 min have passed offline",
-    `online_after=900; ${touchAfter(900, SYNCHRONIZED)}`,
+    "10 min have passed with only an overlay and a link-local address",
+    "yes",
+    touchAfter(610, SYNCHRONIZED),
     ["ready after 600 s", RESTART_TIMERS],
   ],
-])("k0s waits until %s, and a verified time is trusted at the next boot", (_, onSleep, log) => {
-  const { boot, run, read } = createMachine();
+  [
+    "an optional link was up for 2 min, if no link is required",
+    "no",
+    touchAfter(610, SYNCHRONIZED),
+    ["ready after 120 s", RESTART_TIMERS],
+  ],
+])("k0s waits until %s, and a verified time is trusted at the next boot", (_, portIsRequired, onSleep, log) => {
+  const { boot, put, run, read } = createMachine();
   boot(FUTURE);
+  put(`${NETIF}/state`, "OPER_STATE=routable\nONLINE_STATE=online\n");
+  put(`${NETIF}/links/2`, linkState("degraded", portIsRequired));
+  put(`${NETIF}/links/3`, linkState("routable", "no"));
   run("wait", onSleep);
   expect([read("/log").split("\n"), read(CLOCK_SUSPECT_PATH)]).toEqual([log, `ahead ${LAST}\nverified`]);
   expect(boot(FUTURE + 60).verdict).toBe("");
+});
+
+test("timesyncd accepts a Windows server on its own clock, which announces an error of 10 s", () => {
+  const settings = readFileSync(
+    join(import.meta.dir, "rootfs/usr/lib/systemd/timesyncd.conf.d/50-corium.conf"),
+    "utf8",
+  );
+  expect(Number(/^RootDistanceMaxSec=(\d+)$/m.exec(settings)?.[1])).toBeGreaterThan(10);
 });
