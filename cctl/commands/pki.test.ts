@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import type { Files } from "../../lib/core/ports.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
 
@@ -19,4 +20,13 @@ test("pki issue warns in the operator CA's last year, and writes nothing once it
     });
   expect(host.text("/home/ann/.corium/client.crt")).toBe(before);
   expect(host.node("/bob")).toBeUndefined();
+});
+
+test("pki init writes no key to a filesystem that does not keep file modes, and names that cause", async () => {
+  const host = fakeHost({ nowMs: Date.UTC(2026, 0, 1) });
+  const files: Files = { ...host.files, write: (path, content) => host.files.write(path, content, { mode: 0o777 }) };
+  expect(await runCctl({ ...host, files }, ["pki", "init"])).toMatchObject({
+    err: expect.stringContaining("the filesystem of /home/ann/.corium does not keep file modes"),
+  });
+  expect(await host.files.list("/home/ann/.corium")).toEqual({ ok: true, value: [] });
 });

@@ -103,6 +103,17 @@ const caCertificateMissingFailure = (code: ErrorCode, store: CctlContext["store"
     hint: "copy operator-ca.pem from a backup, a colleague's store or a document's api.operatorCA, and run `cctl pki issue`; if there is no copy, move the key away, run `cctl pki init`, and re-key each node from its rescue menu",
   });
 
+/** Refuses a filesystem without file modes, because cctl would not read the keys that it wrote there. */
+async function checkModeWasKept({ files, store }: CctlContext, path: string): Promise<Result<void, AppError>> {
+  const stat = await files.stat(path);
+  if (!stat.ok) return stat;
+  if (stat.value !== null && (stat.value.mode & 0o077) === 0) return ok(undefined);
+  await files.remove(path);
+  return fail("store", `the filesystem of ${store.dir} does not keep file modes, so other users could read the keys`, {
+    hint: "pass a --dir on another filesystem, or mount this one with umask=077",
+  });
+}
+
 /** Creates the CA and a first certificate. Returns the CA's fingerprint and the certificate's expiry date. */
 async function createAuthority(
   context: CctlContext,
@@ -129,6 +140,7 @@ async function createAuthority(
     store.checkOwnership,
     () => context.files.mkdir(store.dir, { mode: 0o700 }),
     () => context.files.write(unfinishedCaMarkerPath(store), "", { mode: 0o600 }),
+    () => checkModeWasKept(context, unfinishedCaMarkerPath(store)),
     () => store.write("caKey", authority.privateKey, { isNew: true }),
     () => store.write("ca", authority.certificate),
     () => context.files.remove(unfinishedCaMarkerPath(store)),

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, beforeAll, expect, spyOn, test } from "bun:test";
 import * as fs from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -67,6 +67,15 @@ test("exactly one of several concurrent exclusive writes succeeds, and its conte
     value: ["a", "b", "c"][results.findIndex(({ ok }) => ok)] ?? "",
   });
   expect(await fs.readdir(join(directory, "new"))).toEqual(["key"]);
+});
+
+test("an exclusive write works on a filesystem without hard links, and still replaces nothing", async () => {
+  const path = join(directory, "exfat/key");
+  using link = spyOn(fs, "link").mockRejectedValue(Object.assign(new Error("not permitted"), { code: "EPERM" }));
+  const write = (text: string) => files.write(path, text, { mode: 0o600, isNew: true });
+  expect([await write("a"), await write("b")]).toMatchObject([{ ok: true }, { error: { code: "EEXIST" } }]);
+  expect([await fs.readFile(path, "utf8"), await fs.readdir(join(directory, "exfat"))]).toEqual(["a", ["key"]]);
+  expect(link).toHaveBeenCalledTimes(2);
 });
 
 test("refuses to read a named pipe instead of hanging, unless pipes are allowed", async () => {

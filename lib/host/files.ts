@@ -207,16 +207,28 @@ async function writeDurably(
     } finally {
       await handle.close();
     }
-    // Use link(2) for an exclusive write, because rename(2) would replace an existing file.
-    if (writeOptions.isNew === true) {
-      await fs.link(temporary, path);
-      await fs.unlink(temporary);
-    } else await fs.rename(temporary, path);
+    await (writeOptions.isNew === true ? renameExclusively(temporary, path) : fs.rename(temporary, path));
   } catch (thrown) {
     await fs.rm(temporary, { force: true });
     throw thrown;
   }
   await syncDirectory(directory);
+}
+
+/** The errors of link(2) on a filesystem without hard links, such as exFAT or the shared directory of a VM. */
+const NO_HARD_LINKS = ["EPERM", "ENOTSUP", "EOPNOTSUPP", "ENOSYS"];
+
+/** Fails with EEXIST if `to` exists, which rename(2) would replace. */
+async function renameExclusively(from: string, to: string): Promise<void> {
+  try {
+    await fs.link(from, to);
+  } catch (thrown) {
+    if (!NO_HARD_LINKS.includes((thrown as NodeJS.ErrnoException).code ?? "")) throw thrown;
+    // An empty file reserves the name.
+    await (await fs.open(to, "wx", 0o600)).close();
+    return fs.rename(from, to);
+  }
+  await fs.unlink(from);
 }
 
 async function linkDurably(target: string, path: string): Promise<void> {
