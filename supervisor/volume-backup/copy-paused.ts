@@ -83,7 +83,7 @@ export async function copyPaused(
   };
   const shortage = await staging.findShortage(usedBytes);
   if (shortage !== undefined) return fallBack(shortage);
-  const changed = await measureChangedBytes(host, request.path, host.clock.nowMs() - RECENT_MS, repository.signal);
+  const changed = await measureChangedBytes(host, request, host.clock.nowMs() - RECENT_MS, repository.signal);
   if (changed.ok && isQuiet(changed.value, usedBytes)) {
     const copied = await copyInPause(Math.min(maxPauseMs, QUIET_PAUSE_MS));
     if (copied.ok || copied.error.code !== "timeout") return copied;

@@ -104,6 +104,23 @@ test("deletes nothing through a symbolic link that took the place of an idle fil
 
 test("measures only the files that have changed since a given time", async () => {
   const path = createVolume();
-  expect(await measureChangedBytes(real, path, 0)).toEqual(ok(8));
-  expect(await measureChangedBytes(real, path, Date.now() + 1000)).toEqual(ok(0));
+  expect(await measureChangedBytes(real, { path }, 0)).toEqual(ok(8));
+  expect(await measureChangedBytes(real, { path }, Date.now() + 1000)).toEqual(ok(0));
+});
+
+test.each([
+  [["a"], ["b"]],
+  [["/a"], ["b", "d/a", "d/e/a"]],
+  [["e/"], ["a", "b", "d/a"]],
+  [
+    ["/d/*/a", "b*"],
+    ["a", "d/a"],
+  ],
+  [["/d/**/a"], ["a", "b"]],
+  [
+    ["d?a", "[ab]", "a|b", "volume", "a{1}"],
+    ["a", "b", "d/a", "d/e/a"],
+  ],
+])("changes to %p do not make a volume busy, but those to %p do", async (excludeFiles, counted) => {
+  expect(await measureChangedBytes(real, { path: createVolume(), excludeFiles }, 0)).toEqual(ok(2 * counted.length));
 });

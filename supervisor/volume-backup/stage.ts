@@ -9,6 +9,7 @@ import { type PauseOutcome, withPodsPaused } from "../../k0s/pods/pause.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import type { ResticBackupRequest } from "../../restic/model.ts";
 import { describeToolFailure, WALK_TIMEOUT_MS } from "../space/usage.ts";
 import { toStagePath } from "./model.ts";
 
@@ -77,14 +78,40 @@ async function walk(
   return result.exitCode === 0 || hasOnlyVanished ? ok(result) : stagingFailure(result);
 }
 
-/** Adds up the sizes of the files that have changed since `sinceMs`. Returns Infinity if there are very many. */
+const escapeRegex = (text: string): string => text.replaceAll(/[\\.*+?^$|()[\]{}]/g, "\\$&");
+
+/** Translates a pattern of `excludeFiles` for find. Unlike restic, find takes `?` for one byte. */
+function toExclusionRegex(path: string, pattern: string): string {
+  const names = [...(pattern.startsWith("/") ? [] : ["**"]), ...pattern.split("/").filter((name) => name !== "")];
+  const toRegex = (name: string): string =>
+    `/${name.replaceAll(/./gsu, (character) => (character === "*" ? "[^/]*" : character === "?" ? "[^/]" : escapeRegex(character)))}`;
+  return escapeRegex(path) + names.map((name) => (name === "**" ? "(/[^/]+)*" : toRegex(name))).join("");
+}
+
+/**
+ * Adds up the sizes of the files that have changed since `sinceMs` and are not excluded. Returns Infinity if there are
+ * very many. The sum only chooses how to copy; restic alone decides which files a copy has.
+ */
 export async function measureChangedBytes(
   host: Host,
-  path: string,
+  { path, excludeFiles = [] }: Pick<ResticBackupRequest, "path" | "excludeFiles">,
   sinceMs: number,
   signal?: AbortSignal,
 ): Outcome<number> {
-  const walked = await walk(host, path, ["!", "-type", "d", ...changedSince(sinceMs), "-printf", "%s\\n"], signal);
+  const pruned = excludeFiles.flatMap((pattern) => [
+    "-regextype",
+    "posix-extended",
+    "-regex",
+    toExclusionRegex(path, pattern),
+    "-prune",
+    "-o",
+  ]);
+  const walked = await walk(
+    host,
+    path,
+    [...pruned, "!", "-type", "d", ...changedSince(sinceMs), "-printf", "%s\\n"],
+    signal,
+  );
   if (!walked.ok) return walked;
   const { truncated, stdout } = walked.value;
   return ok(truncated ? Infinity : stdout.split("\n").reduce((sum, size) => sum + Number(size), 0));
