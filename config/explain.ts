@@ -41,6 +41,7 @@ const ADDED_FIELDS: Readonly<Record<string, string>> = {
   "backup.volumes.exclude": "0.2.1",
   "backup.volumes.excludeFiles": "0.2.1",
   "backup.volumes.overrides": "0.2.1",
+  "dns.useDhcpDomains": "0.2.2",
   firewall: "0.2",
   "install.encrypt": "0.2",
   "k0s.certificateRenewal": "0.2",

@@ -23,8 +23,11 @@ function createNode() {
   const root = mkdtempSync(join(directory, "root-"));
   const config = join(root, RESOLVED_CONFIG_FILE);
   for (const path of [dirname(config), join(root, "run")]) mkdirSync(path, { recursive: true });
-  return (servers: string[], failingLink = "") => {
-    writeFileSync(config, renderDnsFiles({ dns: { servers, search: ["example.net"] } })[0]?.content ?? "");
+  return (servers: string[], failingLink = "", useDhcpDomains = true) => {
+    writeFileSync(
+      config,
+      renderDnsFiles({ dns: { servers, search: ["example.net"], useDhcpDomains } })[0]?.content ?? "",
+    );
     const result = Bun.spawnSync(["sh", join(lib, "corium/dns-routes")], {
       env: { PATH: `${directory}:/usr/bin:/bin`, CORIUM_ROOT: root, FAILING_LINK: failingLink },
     });
@@ -38,6 +41,16 @@ test("no link is a default route for DNS while dns.servers is set, and other nod
   expect(run(["192.0.2.53"])).toEqual([0, "default-route 4 no\ndefault-route 12 no\n"]);
   expect(run([])).toEqual([0, "revert 4\nrevert 12\n"]);
   expect(run([])).toEqual([0, ""]);
+});
+
+test("the links have no search domains while dns.useDhcpDomains is false, and get them back afterwards", () => {
+  const run = createNode();
+  const [revert, servers] = ["revert 4\nrevert 12\n", ["192.0.2.53", "192.0.2.54"]];
+  const both = "default-route 4 no\ndomain 4 \ndefault-route 12 no\ndomain 12 \n";
+  expect(run([], "", false)).toEqual([0, "domain 4 \ndomain 12 \n"]);
+  expect(run(servers, "", false)).toEqual([0, revert + both]);
+  expect(run(servers, "", false)).toEqual([0, both]);
+  expect(run(servers)).toEqual([0, `${revert}default-route 4 no\ndefault-route 12 no\n`]);
 });
 
 test("a failure on one link does not stop the others, and the next run tries again", () => {

@@ -7,6 +7,7 @@ import { findClosestWord } from "../config/names.ts";
 import { formatDocumentPath, getValueAtPath, type DocumentFieldPath } from "../config/path.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import { joinsExistingCluster } from "./argv.ts";
+import { K0S_IMAGE_SETTINGS } from "./images/select.ts";
 import { lintK0sPorts } from "./lint-ports.ts";
 import { findClusterConfigViolations, type K0sConfigFieldPath, type K0sSchemaViolation } from "./schema.ts";
 
@@ -106,6 +107,19 @@ function lintPodRange(config: unknown): readonly Finding[] {
   ];
 }
 
+/** Warns about pinned versions, which `k0s config create` and k0sctl have written into many configurations. */
+function lintPinnedImages(patch: unknown): readonly Finding[] {
+  return K0S_IMAGE_SETTINGS.map((setting) => [...setting.split("."), "version"])
+    .filter((path) => (getValueAtPath(patch, path) ?? "") !== "")
+    .map((path) => ({
+      severity: "warning",
+      code: "pinned-image",
+      path: formatDocumentPath(["k0s", "patch", ...path]),
+      message: "this image's version is pinned and does not follow upgrades, so it may not work with the node's k0s",
+      hint: "remove the image from the patch; for another registry, set registries or spec.images.repository",
+    }));
+}
+
 /**
  * Warns if nothing balances traffic across several controllers, in which case agents reach only the one that they
  * joined through. Only a joining controller is known to have peers.
@@ -158,7 +172,7 @@ export function lintClusterConfig(config: unknown, patch: unknown, isAddressKnow
     (found) => !isKnownOnlyOnNode(found),
   );
   const findings = violations.map((found) => toFinding(patch, found));
-  return [...findings, ...lintK0sPorts(config, patch), ...lintPodRange(config)].toSorted((a, b) =>
-    a.path < b.path ? -1 : 1,
+  return [...findings, ...lintK0sPorts(config, patch), ...lintPodRange(config), ...lintPinnedImages(patch)].toSorted(
+    (a, b) => (a.path < b.path ? -1 : 1),
   );
 }

@@ -213,6 +213,16 @@ describe("a dual-stack cluster", () => {
   });
 });
 
+test("warns that a pinned image version does not follow upgrades, but not about another repository", () => {
+  const pin = { image: "registry.example.net/a", version: "v1.24.2" };
+  const images = { repository: "registry.example.net", kubeproxy: pin, calico: { node: pin } };
+  const document = makeDocument({ role: "single", k0s: { patch: { spec: { images } } } });
+  expect(renderK0sConfig({ document, addresses: {} }).findings).toMatchObject([
+    { severity: "warning", code: "pinned-image", path: "k0s.patch.spec.images.calico.node.version" },
+    { severity: "warning", code: "pinned-image", path: "k0s.patch.spec.images.kubeproxy.version" },
+  ]);
+});
+
 test("a patch with __proto__ as a key changes no prototype", () => {
   const patch = JSON.parse('{"spec": {"__proto__": {"polluted": true}}}') as Record<string, unknown>;
   renderK0sConfig({ document: makeDocument({ k0s: { patch } }), addresses: {} });

@@ -226,13 +226,17 @@ const needsOnLinkFlag = ({ addresses, dhcp4, dhcp6 }: NetworkLinkSpec, router: s
   !(router.includes(":") ? dhcp6 : dhcp4) && isOutsideSubnets(router, addresses);
 
 export function renderDnsFiles({ dns }: Pick<Document, "dns">): readonly RenderedFile[] {
-  const { servers = [], search = [] } = dns ?? {};
+  const { servers = [], search = [], useDhcpDomains = true } = dns ?? {};
   // `~.` sends all queries to these servers only, and not also to the links' servers (resolved.conf(5)).
   // For pods, the image's corium-dns-routes.service does the same whenever this file has a `DNS=` line.
   const domains = servers.length === 0 ? search : [...search, "~."];
-  if (domains.length === 0) return [];
-  const lines = [...servers.map((server) => `DNS=${server}`), `Domains=${domains.join(" ")}`];
-  return [configFile(RESOLVED_CONFIG_FILE, [["Resolve", ...lines]])];
+  const lines = [
+    ...servers.map((server) => `DNS=${server}`),
+    ...(domains.length === 0 ? [] : [`Domains=${domains.join(" ")}`]),
+    // resolved ignores a key that starts with `X-`. This one is for corium-dns-routes.service.
+    ...(useDhcpDomains ? [] : ["X-UseDhcpDomains=no"]),
+  ];
+  return lines.length === 0 ? [] : [configFile(RESOLVED_CONFIG_FILE, [["Resolve", ...lines]])];
 }
 
 export function renderNtpFiles(document: Document): readonly RenderedFile[] {

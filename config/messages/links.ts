@@ -31,6 +31,12 @@ export const networkValidationMessages = {
       "no link uses DHCP and no DNS server is set; without one, names do not resolve and CoreDNS crashes in a loop",
       "set dns.servers, unless the node gets one from another interface or from nameserver= at boot",
     ),
+  onlyIpv6: (): ValidationProblem =>
+    problem(
+      "unusable",
+      "the links have only IPv6, but the node needs an IPv4 address and waits until it has one",
+      "add an IPv4 address or dhcp4, unless the node gets one on another interface",
+    ),
   kindMissing: (): ValidationProblem =>
     problem(
       "missing",
@@ -88,6 +94,12 @@ export const networkValidationMessages = {
       "unusable",
       `${quoteUserText(name)} names a Kubernetes Service, but the node does not use the cluster's DNS`,
       "use an IP address, or a name that the node's DNS servers resolve",
+    ),
+  localName: (name: string): ValidationProblem =>
+    problem(
+      "unusable",
+      `the node has no mDNS, and resolves ${quoteUserText(name)} only with a matching search domain from DHCP`,
+      "use an IP address, or set dns.servers to a DNS server that has the name",
     ),
   bondOption: (option: string, mode: string, modes: readonly string[]): ValidationProblem =>
     problem(

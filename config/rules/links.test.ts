@@ -16,12 +16,20 @@ testRuleCases([
     `role: single\ndns: {search: [a.net]}\nlinks: [{${FIXED}}]`,
     "no-dns links",
   ],
+  ["warns about links with only IPv6", "role: single\nlinks: [{match: eno1, dhcp6: true}]", "unusable links"],
+  [
+    "accepts links with only IPv6 below an overlay that has the node's address",
+    "role: single\nlinks: [{match: eno1, dhcp6: true}]\nwireguard: [{name: wg0, address: 10.9.0.1/24, generateKey: true, nodeAddress: true}]",
+  ],
   ["accepts static addresses alongside DHCP", `role: single\nlinks: [{${FIXED}}, {match: eno2, dhcp4: true}]`],
   links("accepts a VLAN on a bond", `${BOND}, {name: bond0.7, vlan: {link: bond0, id: 7}}`),
-  links("accepts a link-local gateway", '{match: eno1, addresses: ["2001:db8::2/64"], gateway: "fe80::1"}'),
+  links(
+    "accepts a link-local gateway",
+    '{match: eno1, addresses: [192.0.2.2/24, "2001:db8::2/64"], gateway: "fe80::1"}',
+  ),
   links(
     "accepts the IPv6 subnet-router anycast address as a gateway",
-    '{match: eno1, addresses: ["2001:db8::2/64"], gateway: "2001:db8::"}',
+    '{match: eno1, addresses: [192.0.2.2/24, "2001:db8::2/64"], gateway: "2001:db8::"}',
   ),
   links("accepts a gateway together with DHCP", "{match: eno1, dhcp4: true, gateway: 192.0.2.1}"),
   links(
@@ -82,7 +90,11 @@ testRuleCases([
     `${BOND}, {name: v, vlan: {link: bond0, id: 7}, mtu: 9000}`,
     "conflict links[1].mtu",
   ),
-  links("refuses IPv6 with an MTU below 1280", "{match: eno1, dhcp6: true, mtu: 1000}", "conflict links[0].mtu"),
+  links(
+    "refuses IPv6 with an MTU below 1280",
+    "{match: eno1, dhcp4: true, dhcp6: true, mtu: 1000}",
+    "conflict links[0].mtu",
+  ),
   links(
     "refuses an address without a prefix length",
     "{match: eno1, addresses: [192.0.2.10], gateway: 192.0.2.1}",
@@ -97,7 +109,7 @@ testRuleCases([
   links("warns about a gateway outside the subnet", `{${FIXED}, gateway: 198.51.100.1}`, "off-subnet links[0].gateway"),
   links(
     "warns about an IPv6 next hop outside the subnet",
-    '{match: eno1, addresses: ["2001:db8::2/64"], routes: [{to: "::/0", via: "2001:db8:1::1"}]}',
+    '{match: eno1, addresses: [192.0.2.2/24, "2001:db8::2/64"], routes: [{to: "::/0", via: "2001:db8:1::1"}]}',
     "off-subnet links[0].routes[0].via",
   ),
   links(

@@ -36,10 +36,9 @@ export function validateLinksConfig(context: ValidationRuleContext): void {
       context.report([...at, "mtu"], networkValidationMessages.ipv6Mtu(link.mtu));
   }
   if (links.length === 0) return;
-  checkDns(
-    context,
-    links.map(([, link]) => link),
-  );
+  const drafts = links.map(([, link]) => link);
+  checkDns(context, drafts);
+  checkIpv4(context, drafts);
   const members = links.flatMap(([at, { bond }]) => valuesWithPaths([...at, "bond", "members"], bond?.members));
   const names = [
     ...definedEntriesWithIndex(context.draft.wireguard).flatMap(([index, { name }]) =>
@@ -77,6 +76,18 @@ function checkDns(context: ValidationRuleContext, links: readonly LinkDraft[]): 
   const isReadable = context.isValidAt(["links"]) && context.isValidAt(["dns"]);
   if (isReadable && hasFixedAddress && !usesDhcp && !hasServer)
     context.report(["links"], networkValidationMessages.noDns());
+}
+
+/** Warns if the links have only IPv6. Kubernetes needs an IPv4 address, which an overlay can supply as well. */
+function checkIpv4(context: ValidationRuleContext, links: readonly LinkDraft[]): void {
+  const addresses = links.flatMap((link) => link.addresses ?? []);
+  const hasIpv6 = addresses.length > 0 || links.some(({ dhcp6 }) => dhcp6 === true);
+  const hasIpv4 =
+    addresses.some((address) => address?.includes(":") === false) ||
+    links.some(({ dhcp4 }) => dhcp4 === true) ||
+    (context.draft.wireguard ?? []).some((overlay) => overlay?.nodeAddress === true);
+  if (context.isValidAt(["links"]) && hasIpv6 && !hasIpv4)
+    context.report(["links"], networkValidationMessages.onlyIpv6());
 }
 
 /** Returns each value with its path, for a field that holds either one string or a list of strings. */

@@ -38,8 +38,11 @@ testRuleCases([
     ["registries[0].mirrors[0]", 'registries: [{host: docker.io, mirrors: ["https://cache.default.svc:5000"]}]'],
     ["addons[0].chart", 'addons: [{name: a, chart: "oci://harbor.harbor.svc/a"}]'],
     ["time.servers[0]", "time: {servers: [ntp.default.svc.cluster.local]}"],
+    ["proxy.http", 'proxy: {http: "http://gate.corp.local:3128"}'],
+    ["time.servers[0]", "time: {servers: [NAS.local]}"],
     ["backup.volumes.directories[0]", toBucket("https://s3.example.net", "/srv/www/*")],
     ["api.operatorCAFrom.file", 'api: {operatorCAFrom: {file: "/etc/ca/*.pem"}}'],
   ].map(([path, block]): RuleCase => [`warns about an unusable ${path}`, `role: single\n${block}`, `unusable ${path}`]),
+  ["accepts a .local name with dns.servers", "role: single\ntime: {servers: [dc.local]}\ndns: {servers: [192.0.2.53]}"],
   ["accepts svc in a public name", `role: single\n${toBucket("https://s3.eu.svc.example.net", "/srv/a")}`],
 ]);

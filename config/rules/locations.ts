@@ -50,6 +50,9 @@ export function checkServerAddresses(context: ValidationRuleContext): void {
     if (ip !== undefined && isIpv6LinkLocal(ip))
       context.report(path, networkValidationMessages.linkLocalServer(address));
     if (SERVICE_NAME.test(name)) context.report(path, networkValidationMessages.serviceName(name));
+    // resolved sends a name under .local only to the servers of a matching domain, and dns.servers match every domain.
+    else if (/\.local\.?$/i.test(name) && (context.draft.dns?.servers ?? []).length === 0)
+      context.report(path, networkValidationMessages.localName(name));
   }
 }
 

@@ -328,9 +328,20 @@ export const dnsSchema = z
       .meta({
         class: "safe",
         normal: distinct((domain) => withoutFinalDot(domain).toLowerCase()),
-        description: "Search domains for names without a dot, tried in this order.",
+        description:
+          "Search domains for names without a dot, tried in this order. Those from DHCP follow, unless dns.useDhcpDomains is false.",
         rule: "at most 6 domains",
         examples: [["site.example.net"]],
+      }),
+    useDhcpDomains: z
+      .boolean()
+      .optional()
+      .meta({
+        class: "safe",
+        normal: (isUsed?: boolean) => (isUsed === false ? false : undefined),
+        description:
+          "Whether the node and its pods use the search domains from DHCP, router advertisements or a seed. Default: true.",
+        examples: [false],
       }),
   })
   .optional()

@@ -16,6 +16,8 @@ trust:
       WjBpuegfsM/hW2ZiEmVblMB7WMfhZLYCIHLftkhl0o0Ua5aIC/KQS5lS687sdUF+
       VwZmMh5m9eyL
       -----END CERTIFICATE-----
+dns:
+  useDhcpDomains: false # Pods do not get the search domain of the plant's DHCP server.
 proxy:
   http: http://proxy.example.net:3128
   https: http://proxy.example.net:3128

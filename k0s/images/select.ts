@@ -55,6 +55,9 @@ const COMPONENTS: Readonly<Record<string, Component>> = {
   traefik: { setting: `${BALANCER}.traefik.image`, isUsed: usesBalancer("Traefik") },
 };
 
+/** The paths in k0s's configuration that can name another image or version. */
+export const K0S_IMAGE_SETTINGS: readonly string[] = Object.values(COMPONENTS).map(({ setting }) => setting);
+
 /** The first part of a name is a registry only if it looks like a host. */
 const findRegistry = (image: string): string | undefined => /^(localhost|[^/]*[.:][^/]*)\//.exec(image)?.[1];
 

@@ -241,6 +241,18 @@ describe("first-boot checks", () => {
     expect(findingCodes(overlay("203.0.113.1:51820"))).toEqual([]);
   });
 
+  test.each([
+    ["2001:db8::5/64", true, ["leased-address"]],
+    ["2001:db8::5/64", false, []],
+    ["fd00:7::5/64", true, []],
+  ])("under dual stack, the address %s (dynamic: %p) gives the warnings %p", (ipv6, isDynamic, codes) => {
+    const addresses = [address("192.168.1.10/24"), address(ipv6, isDynamic)];
+    const facts = machineFacts({ links: [{ ...nic("eth0"), addresses }] });
+    const k0s = { patch: { spec: { network: { dualStack: { enabled: true } } } } };
+    expect<readonly string[]>(findingCodes(makeDocument({ role: "single", k0s }), facts)).toEqual(codes);
+    expect(findingCodes(makeDocument({ role: "single" }), facts)).toEqual([]);
+  });
+
   test("warns if a controller's address comes from DHCP", () => {
     const facts = machineFacts({ links: [{ ...nic("eth0"), addresses: [address("192.168.1.10/24", true)] }] });
     expect(lint(makeDocument({ role: "controller" }), facts)).toMatchObject([

@@ -13,7 +13,7 @@ import { ipRangesOverlap, isSameIpAddress } from "../../config/ip.ts";
 import { findDefaultRoute, listGlobalAddresses, listUplinks } from "../machine/facts.ts";
 import { splitEndpoint } from "../../wireguard/endpoints.ts";
 import { WIREGUARD_DEFAULT_MTU } from "../../wireguard/peers.ts";
-import { lintRequestedAddresses } from "../machine/address-lint.ts";
+import { lintProviderPrefix, lintRequestedAddresses } from "../machine/address-lint.ts";
 import { lintHa } from "./ha-lint.ts";
 import type { NetworkConflictProbeResults } from "./probe-model.ts";
 
@@ -37,6 +37,7 @@ export function lintBootstrap(input: BootstrapLintInput): readonly Finding[] {
     ...lintOverlayMtu(document, facts),
     ...lintOverlayNames(document, facts),
     ...lintRequestedAddresses(document, facts),
+    ...lintProviderPrefix(document, facts),
     ...lintHa(input),
     ...lintLease(document, facts),
   ];

@@ -1,11 +1,12 @@
-/** Pure checks of `node.addresses` against this machine. */
+/** Pure checks of the addresses that the node would use on this machine. */
 import type { Document } from "../../config/document.ts";
+import { isInAnyRange, isSameIpAddress } from "../../config/ip.ts";
 import { listNodeAddressRanges } from "../../config/node-addresses.ts";
 import { isDualStack } from "../../k0s/addresses.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { findRequestedAddress, selectNodeAddresses } from "./addresses.ts";
 import { listGlobalAddresses, listUplinks, type NetworkState } from "./facts.ts";
-import { planningError } from "./finding-codes.ts";
+import { planningError, planningWarning } from "./finding-codes.ts";
 
 /** Refuses a machine that lacks a requested address, because k0s would choose one on another network. */
 export function lintRequestedAddresses(document: Document, network: NetworkState): readonly Finding[] {
@@ -24,4 +25,24 @@ export function lintRequestedAddresses(document: Document, network: NetworkState
   };
   if (findRequestedAddress(document, network, 4) === undefined) return refuse(4);
   return isDualStack(document) && selectNodeAddresses(document, network).secondNodeIp === undefined ? refuse(6) : [];
+}
+
+const UNIQUE_LOCAL_RANGE = "fc00::/7";
+
+/** Warns if dual stack would bind k0s to a prefix that the provider assigns. A unique local prefix is the site's own. */
+export function lintProviderPrefix(document: Document, network: NetworkState): readonly Finding[] {
+  const { secondNodeIp } = selectNodeAddresses(document, network);
+  if (secondNodeIp === undefined || isInAnyRange([UNIQUE_LOCAL_RANGE], secondNodeIp)) return [];
+  const isDynamic = network.links
+    .flatMap((link) => listGlobalAddresses(link, 6))
+    .some((own) => own.isDynamic && isSameIpAddress(own.address, secondNodeIp));
+  if (!isDynamic) return [];
+  return [
+    planningWarning(
+      "leased-address",
+      "",
+      `the node's IPv6 address ${secondNodeIp} comes from SLAAC or DHCPv6, so k0s will not start if the provider changes the prefix`,
+      "unless the prefix is fixed, add an address from fd00::/8 in links, and select it in node.addresses",
+    ),
+  ];
 }

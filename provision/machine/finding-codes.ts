@@ -324,8 +324,8 @@ export const PLANNING_FINDING_CODES = {
     hint: "fix the DNS record, or set cluster.endpoint to the virtual IP itself",
   },
   "leased-address": {
-    meaning: "a controller's address is a DHCP lease and may change",
-    hint: "give the controller a static address or a DHCP reservation",
+    meaning: "a controller's address is a DHCP lease, or a dual-stack node's IPv6 address is dynamic, and may change",
+    hint: "give the node a static address or a DHCP reservation",
   },
   "k0s-schema": {
     meaning: "k0s would reject or ignore part of the patched configuration",
@@ -346,6 +346,10 @@ export const PLANNING_FINDING_CODES = {
   "chart-not-text": {
     meaning: "k0s would parse a chart or repository field as a non-string value, which stops all add-ons",
     hint: "for a version or password in k0s.patch, nest the quotes: '\"1.10\"'; for other fields, choose another name",
+  },
+  "pinned-image": {
+    meaning: "the patch sets the version of one of k0s's images, which then does not follow upgrades",
+    hint: "remove the image from the patch; for another registry, set registries or spec.images.repository",
   },
   "pod-range": {
     meaning: "the IPv6 pod range cannot be divided among the nodes, so no node can join",

@@ -35,7 +35,9 @@ test.each([
 });
 
 test("an IPv6 address that arrives before the lease is not enough for an IPv4 cluster", () => {
-  expect(describe(SINGLE, port("eno1", true, "2001:db8::5"))).toBe("waiting for a DHCP lease on eno1");
+  expect(describe(SINGLE, port("eno1", true, "2001:db8::5"))).toBe(
+    "waiting for a DHCP lease on eno1; the node needs an IPv4 address, and has only IPv6",
+  );
 });
 
 test("the image's network file puts a BMC's interface into the group that Corium reads", async () => {

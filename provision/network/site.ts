@@ -59,7 +59,9 @@ export function describeLinkOutage(links: readonly NetworkLink[]): HealthProblem
 export function findMissingSiteAddress(document: Document, network: NetworkState): HealthProblem | undefined {
   const links = listSiteLinks(document, network);
   if (links.some((link) => listGlobalAddresses(link, findRequiredFamily(document)).length > 0)) return undefined;
-  return describeLinkOutage(toCabledLinks(links, network));
+  const outage = describeLinkOutage(toCabledLinks(links, network));
+  if (!links.some((link) => listGlobalAddresses(link, 6).length > 0)) return outage;
+  return { ...outage, cause: `${outage.cause}; the node needs an IPv4 address, and has only IPv6` };
 }
 
 /** Returns a message such as `waiting for a carrier on eno1`, or undefined once the node is on the site's network. */

@@ -249,7 +249,11 @@ function identity(generator: GeneratorState, role: string | undefined): PlainMap
     ]),
     ...seldom(generator, "api", api),
     ...seldom(generator, "links", () => LINKS),
-    ...seldom(generator, "dns", () => ({ servers: ["203.0.113.53"], search: ["site.example.net"] })),
+    ...seldom(generator, "dns", () => ({
+      servers: ["203.0.113.53"],
+      search: ["site.example.net"],
+      useDhcpDomains: false,
+    })),
     ...seldom(generator, "time", () => ({ servers: ["ntp.example.net"], wait: true })),
     ...seldom(generator, "logs", () => ({ maxSize: "1Gi", upload: "https://logs.example.net:19532" })),
     ...seldom(generator, "volumes", () => ({

@@ -186,6 +186,8 @@ const linkSamples: Samples<typeof networkValidationMessages> = {
   parentMtu: [[9000, 1500]],
   ipv6Mtu: [[1000]],
   noDns: [[]],
+  onlyIpv6: [[]],
+  localName: [["nas.local"]],
   routerNotAHost: [["192.0.2.255"]],
   routerWithoutAddress: [["2001:db8::1", 6]],
   offSubnet: [["198.51.100.1", 4]],
