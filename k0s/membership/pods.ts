@@ -31,6 +31,7 @@ export interface NodePod {
   readonly workload: string;
   /** True if the pod is meant to run to completion, like a Job's pod. */
   readonly isBatch: boolean;
+  readonly isOnHostNetwork?: true;
   /** True if the pod is being deleted or was evicted. */
   readonly isLeaving: boolean;
   /** The failure reason of a pod in the phase `Failed`. The kubelet never starts such a pod again. */
@@ -74,7 +75,13 @@ const podObject = z.object({
       .array(z.object({ kind: z.string(), name: z.string(), controller: z.boolean().optional() }))
       .default([]),
   }),
-  spec: z.object({ restartPolicy: z.string().optional(), volumes: z.array(z.unknown()).optional() }).optional(),
+  spec: z
+    .object({
+      restartPolicy: z.string().optional(),
+      hostNetwork: z.boolean().optional(),
+      volumes: z.array(z.unknown()).optional(),
+    })
+    .optional(),
   status: z
     .object({
       phase: z.string().optional(),
@@ -117,6 +124,7 @@ function toPod({ metadata, spec, status }: z.infer<typeof podObject>): NodePod {
     workload: `${namespace}/${ownerOf(metadata)}`,
     // Kubernetes allows only the restart policies Never and OnFailure for a Job.
     isBatch: (spec?.restartPolicy ?? "Always") !== "Always",
+    ...(spec?.hostNetwork === true && { isOnHostNetwork: true }),
     isLeaving: typeof metadata.deletionTimestamp === "string" || EVICTED.has(status.reason ?? ""),
     ...(status.phase === "Failed" && { failure: status.reason ?? "Failed" }),
     ...(status.startTime && { acceptedAtMs: Date.parse(status.startTime) }),

@@ -13,11 +13,11 @@ export const leaseRecordSchema = z.object({
   prefix: z.int().min(1).max(32),
   gateway: z.ipv4().optional(),
   /** The other members of the cluster that were on the link. */
-  members: z.array(neighbourSchema),
+  members: z.array(neighbourSchema).readonly(),
   /** True if the cluster is known to have no other machine. */
   isAlone: z.boolean(),
   /** Present once the address is kept. It has the new addresses of this node and of the members. */
-  kept: z.object({ lease: z.ipv4(), members: z.array(neighbourSchema) }).optional(),
+  kept: z.object({ lease: z.ipv4(), members: z.array(neighbourSchema).readonly() }).optional(),
 });
 
 export type LeaseRecord = z.infer<typeof leaseRecordSchema>;

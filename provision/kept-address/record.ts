@@ -9,7 +9,7 @@ import { type LeaseRecord, leaseRecordSchema, toKeptAddress } from "./model.ts";
 
 type StatePaths = Pick<NodePaths, "stateDir">;
 
-export const leaseRecordPath = ({ stateDir }: StatePaths): string => `${stateDir}/state/lease.json`;
+const leaseRecordPath = ({ stateDir }: StatePaths): string => `${stateDir}/state/lease.json`;
 
 /** Returns undefined if the record is missing or damaged. */
 export async function readLeaseRecord(
@@ -26,6 +26,21 @@ export const writeLeaseRecord = (
   paths: StatePaths,
   record: LeaseRecord,
 ): Promise<Result<void, AppError>> => files.write(leaseRecordPath(paths), JSON.stringify(record), { mode: 0o600 });
+
+export const removeLeaseRecord = ({ files }: Pick<Host, "files">, paths: StatePaths): Promise<Result<void, AppError>> =>
+  files.remove(leaseRecordPath(paths));
+
+const queues = new WeakMap<Host, Promise<unknown>>();
+
+/** Runs the changes of the record one at a time, so that the watch cannot bring back an address during its release. */
+export function withLeaseRecordLock<T>(host: Host, change: () => Promise<T>): Promise<T> {
+  const result = (queues.get(host) ?? Promise.resolve()).then(change);
+  queues.set(
+    host,
+    result.catch(() => undefined),
+  );
+  return result;
+}
 
 /** Returns the address that the node keeps from its previous subnet, or undefined if it keeps none or that is unknown. */
 export async function readKeptAddress(host: Pick<Host, "files">, paths: StatePaths): Promise<KeptAddress | undefined> {

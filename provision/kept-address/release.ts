@@ -8,7 +8,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { removeKeptAddress } from "./link.ts";
 import { formatSubnet, isInSubnet, type LeaseRecord } from "./model.ts";
-import { leaseRecordPath, readLeaseRecord } from "./record.ts";
+import { readLeaseRecord, removeLeaseRecord } from "./record.ts";
 import { type AddressedNode, listSettingsInSubnet, withoutPort } from "./select.ts";
 
 /** Returns the host in the kubelet's kubeconfig, or undefined if the node has no kubelet. */
@@ -60,6 +60,6 @@ export async function releaseKeptAddress(
   }
   // The record goes last, so that an interrupted release can be repeated.
   const removed = await removeKeptAddress(host, record.value);
-  const forgotten = removed.ok ? await host.files.remove(leaseRecordPath(paths)) : removed;
+  const forgotten = removed.ok ? await removeLeaseRecord(host, paths) : removed;
   return forgotten.ok ? ok(address) : forgotten;
 }

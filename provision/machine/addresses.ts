@@ -117,9 +117,12 @@ function vrrpAddress(document: Document, facts: NetworkState, vip: string | unde
   return link === undefined || vip === undefined ? undefined : findOwnAddressOnLink(link, vip);
 }
 
-/** Returns the link's own address in the virtual IP's family, never the virtual IP itself. */
-export const findOwnAddressOnLink = (link: NetworkLink, vip: string): string | undefined =>
-  pickStableAddress(listGlobalAddresses(link, getIpFamily(vip)), vip)?.address;
+/** Returns the link's own address in the virtual IP's subnet, or else in its family. It is never the virtual IP itself. */
+export function findOwnAddressOnLink(link: NetworkLink, vip: string): string | undefined {
+  const own = listGlobalAddresses(link, getIpFamily(vip));
+  const inSubnet = own.filter(({ address, prefix }) => ipRangesOverlap(`${address}/${prefix}`, vip));
+  return pickStableAddress([...inSubnet, ...own], vip)?.address;
+}
 
 /** Returns the address on the default route's interface or, without such a route, the first global address. */
 export function findDefaultRouteAddress({ links, routes }: NetworkState): string | undefined {

@@ -7,6 +7,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import { removeLeaseRecord } from "../../provision/kept-address/record.ts";
 import { DISK_NOT_MOVED_ERROR, type DiskMoveBetweenMachines } from "./machine-change-hold.ts";
 import { isResetInProgress } from "./reset-files.ts";
 
@@ -42,6 +43,9 @@ export async function recordMoveToNewMachine(
     return fail("resetting", "a reset of this machine is in progress", {
       hint: "wait for the reset to finish; it resumes after a reboot",
     });
+  // The network interface may have moved with the disk, and the node must not keep an address of the old site.
+  const forgotten = await removeLeaseRecord(host, paths);
+  if (!forgotten.ok) return forgotten;
   const written = await host.files.write(paths.board, `uuid=${change.found}\nstanding=moved\n`, { mode: 0o600 });
   return written.ok ? ok(change) : written;
 }

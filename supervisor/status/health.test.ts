@@ -1,6 +1,8 @@
 import { expect, test } from "bun:test";
 
+import { writeLeaseRecord } from "../../provision/kept-address/record.ts";
 import { createInMemoryState } from "../../state/open.ts";
+import { recordBaseline } from "../../test/support/in-service.ts";
 import {
   markBootstrapped,
   createStatusTestHost,
@@ -51,4 +53,27 @@ test("reports a clock that has jumped back as a clock problem", async () => {
   expect(problems).toEqual([
     expect.stringMatching(/^clock: the time 2000-01-01.* is before the last confirmed time 2026-01-01/),
   ]);
+});
+
+test("a node that keeps its old address is degraded, with one check that fits on the console", async () => {
+  const state = createInMemoryState();
+  markBootstrapped(state);
+  const host = createStatusTestHost();
+  const own = { link: "eth0", address: "192.0.2.11", prefix: 24 };
+  const kept = { lease: "192.168.100.111", members: [] };
+  await writeLeaseRecord(host, statusTestPaths, { ...own, mac: "", members: [], isAlone: false, kept });
+  const { health, keptAddress } = await createTestStatusService(state, { host }).node();
+  const failed = health.checks.filter(({ ok }) => !ok);
+  expect([health.verdict, keptAddress]).toEqual(["degraded", { ...own, lease: kept.lease }]);
+  expect(failed).toMatchObject([{ code: "network-changed", fix: expect.stringContaining("--move all") }]);
+  expect(`health: degraded: ${failed[0]?.summary}`).toMatch(/^(?=.{1,80}$).*192\.168\.100\.111/);
+});
+
+test("the reason why an address is not kept replaces the usual report of a lost address", async () => {
+  const state = createInMemoryState();
+  markBootstrapped(state);
+  recordBaseline(state, "role: single\n", { addresses: { nodeIp: "203.0.113.11" } });
+  const healthProblems = () => [{ code: "address-lost", cause: "not kept", fix: "wait" } as const];
+  const { problems } = await createTestStatusService(state, { healthProblems }).health(true);
+  expect(problems).toEqual(["address: not kept; wait"]);
 });

@@ -12,6 +12,7 @@ import {
 } from "../../api/checks/report.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { findFirewallProblem } from "../../apply/drift.ts";
+import { describeKeptAddress } from "../../provision/kept-address/describe.ts";
 import type { NetworkOutage } from "../../provision/network/outage.ts";
 import { findEncryptionProblems } from "../encryption/problems.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
@@ -37,6 +38,7 @@ export interface NodeHealthInputs {
   readonly addons: NonNullable<NodeAnswer["addons"]>;
   /** Addresses that the node was bootstrapped with but no longer has. */
   readonly gone: readonly string[];
+  readonly keptAddress?: NodeAnswer["keptAddress"];
   readonly outage?: NetworkOutage | undefined;
   /** The faults that the watches and the other parts of the status have found. */
   readonly healthProblems: readonly HealthProblem[];
@@ -129,11 +131,17 @@ function findNodeProblems(kubernetes: NodeAnswer["kubernetes"]): readonly Health
 function checkServices(inputs: NodeHealthInputs): readonly CheckResult[] {
   const { gone, outage, firewall, ha } = inputs;
   const results: CheckResult[] = [];
-  if (gone.length > 0 && outage?.isCertain !== true) {
+  // After a change of the subnet, a watch knows why the node does not keep the address.
+  const explained = inputs.healthProblems.filter(({ code }) => code === "address-lost");
+  if (gone.length > 0 && explained.length > 0) results.push(...explained);
+  else if (gone.length > 0 && outage?.isCertain !== true) {
     const cause = `this node was bootstrapped with ${gone.join(", ")}, which is no longer assigned to it, so k0s cannot start`;
     results.push({ code: "address-lost", cause });
   }
-  results.push(...inputs.healthProblems);
+  const { keptAddress, healthProblems } = inputs;
+  const isChangeReported = healthProblems.some(({ code }) => code === "network-changed" || code === "address-lost");
+  if (keptAddress !== undefined && !isChangeReported) results.push(describeKeptAddress(keptAddress));
+  results.push(...healthProblems.filter((problem) => !explained.includes(problem)));
   for (const { name: subject, state } of inputs.volumes) {
     if (state === "open") results.push({ code: "volume-locked", subject });
     else if (state === "locked") results.push({ code: "volume-locked", subject, cause: "locked" });

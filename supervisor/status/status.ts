@@ -252,6 +252,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const etcd = input.etcd?.();
     const datastore = input.datastore?.();
     const expiring = certificateExpiries.filter((end) => needsAttention(end, nowMs));
+    const keptAddress = await readKeptAddress(host, paths);
     const health = evaluateNodeHealth({
       problems: [...problems(), ...(await findInterruptedReset()), ...(await findStateDiskSpaceProblems(host, paths))],
       diskMove: input.diskMove,
@@ -269,6 +270,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       ha,
       addons,
       outage,
+      keptAddress,
       watchedChecks: input.watchedChecks?.(),
       healthProblems: [
         ...joinProblems(describeCertificateExpiries(expiring, nowMs)),
@@ -294,7 +296,6 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const secureBoot = await (pendingSecureBoot ??= readSecureBootStatus(host));
     const variant = (await (pendingRelease ??= readImageRelease(host.files)))?.variant;
     const bootloader = input.bootloader?.status();
-    const keptAddress = await readKeptAddress(host, paths);
     return {
       hostname: machine.hostname,
       machineID: machine.machineId,

@@ -16,6 +16,8 @@ import { createCachedNetworkReader } from "../network/cached-network.ts";
 import { createAddressConflictWatcher } from "../network/conflict-watch.ts";
 import { createControllerReachabilityWatcher } from "../network/controller-watch.ts";
 import { createGatewayWatcher } from "../network/gateway-watch.ts";
+import { createLeaseFollower } from "../network/follow-lease-watch.ts";
+import { createLeaseWatcher } from "../network/lease-watch.ts";
 import { createPodNetworkWatcher } from "../network/pod-network-watch.ts";
 import { readCertificateExpiries } from "../node/certificates.ts";
 import { findKubeletIdentity } from "../node/first-start.ts";
@@ -135,6 +137,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   };
   const network = {
     gateway: createGatewayWatcher({ ...ports("gateway.json"), ...site, provenPath: `${paths.stateDir}/gateways.json` }),
+    lease: createLeaseWatcher({ ...ports("lease.json"), ...site, paths }),
     addressConflict: createAddressConflictWatcher({ ...ports("address-conflict.json"), ...site }),
     controllerReach: createControllerReachabilityWatcher({
       ...ports("controller-reach.json"),
@@ -161,6 +164,13 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   });
   const ownMachineWatches = {
     ...network,
+    followLease: createLeaseFollower({
+      ...daemon,
+      ...ports("pod-address.json"),
+      ...site,
+      lastAddressPath: `${paths.stateDir}/state/k0s-address.json`,
+      pollLease: network.lease.round,
+    }),
     space,
     diskWrites: createDiskWriteWatcher({ ...ports("disk-writes.json"), document: inServiceDocument }),
     missingVolumes: createMissingVolumeWatcher({ host, state, emit, document, node }),

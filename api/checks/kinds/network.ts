@@ -2,6 +2,10 @@
 import { MOVE_NODE_HINT } from "../../../k0s/address-wait.ts";
 import type { CheckKind } from "../kind.ts";
 
+export const ROUTER_REPLACED_PAGE = "docs/guides/router-replaced.md";
+export const MOVE_CLUSTER_STEP =
+  "edit the addresses in the cluster file, and run `cctl cluster apply -f FILE --move all`";
+
 export const NETWORK_CHECK_KINDS = {
   "no-network-adapter": {
     name: "network",
@@ -63,6 +67,18 @@ export const NETWORK_CHECK_KINDS = {
     fix: `restore the address (a static address or a DHCP reservation), or ${MOVE_NODE_HINT}`,
     graceMs: 0,
     apply: "always",
+    area: "network",
+    isSentence: true,
+  },
+  "network-changed": {
+    name: "subnet",
+    meaning: "The node's DHCP lease is in another subnet, and its cluster still uses the old one.",
+    severity: "degraded",
+    rank: "link",
+    summary: "the network has changed; the new address is {subject}",
+    fix: `${MOVE_CLUSTER_STEP}; see ${ROUTER_REPLACED_PAGE}`,
+    graceMs: 0,
+    apply: "never",
     area: "network",
     isSentence: true,
   },

@@ -1,4 +1,5 @@
 /** The route that ends a move to another subnet, by removing the address that the node kept from the old one. */
+import { withLeaseRecordLock } from "../../../provision/kept-address/record.ts";
 import { releaseKeptAddress } from "../../../provision/kept-address/release.ts";
 import { createCurrentDocumentReader } from "../../node/current-document.ts";
 import { formatErrorForResponse, jsonResponse, problem } from "../problem.ts";
@@ -22,7 +23,7 @@ async function handleReleaseAddress({ services, note }: RouteContext): Promise<R
   const [document, recorded] = [createCurrentDocumentReader(state)()?.document, state.baseline.get()?.addresses];
   if (document === undefined || recorded === undefined)
     return problem(409, "the node is not in service, so it keeps no address", { reason: "not-in-service" });
-  const released = await releaseKeptAddress(host, paths, { document, recorded });
+  const released = await withLeaseRecordLock(host, () => releaseKeptAddress(host, paths, { document, recorded }));
   if (!released.ok) {
     const reason = released.error.code;
     return problem(reason === "conflict" ? 409 : 503, formatErrorForResponse(released.error), { reason });
