@@ -6,10 +6,10 @@ import { drainStream, tapStream } from "../../lib/archive/stream.ts";
 import { takeK0sBackup } from "../../k0s/backup.ts";
 import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { findOwnEtcdMember, hostOfPeerUrl } from "../../k0s/cluster/members.ts";
-import { readK0sVersion } from "../../k0s/service/control.ts";
+import { isUnitActiveOrStarting, k0sServiceName, readK0sVersion } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type ByteStream, type RereadablePayload, streamErrorToResult } from "../../lib/core/byte-stream.ts";
-import type { Files } from "../../lib/core/ports.ts";
+import type { Files, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isTemporaryFileName } from "../../lib/core/temporary.ts";
 import { findDefaultRouteAddress } from "../../provision/machine/addresses.ts";
@@ -48,7 +48,7 @@ export async function collectBackupContent(
   const { host, paths, version } = ports;
   const withoutQuorum = acceptsLostQuorum ? await listControllersIfQuorumLost(host) : undefined;
   const path = await (withoutQuorum ? takeBackupWithoutQuorum : takeK0sBackup)(host, staging);
-  if (!path.ok) return path;
+  if (!path.ok) return (await explainStoppedK0s(host)) ?? path;
   const k0s = await hashWhileReading(host.files, path.value, inspectK0sArchive);
   if (!k0s.ok) return k0s.error.code === "backup-changed" ? fail("k0s-backup", k0s.error.message) : k0s;
   const [archive, { datastore }] = k0s.value;
@@ -81,6 +81,15 @@ export async function collectBackupContent(
       ...(withoutQuorum ? {} : await readVolumeFacts(ports)),
     },
     content: { k0s: archive, database: database.value, document: baseline.document.text, files },
+  });
+}
+
+/** `k0s backup` needs a running k0s, and without one reports only that it cannot find a socket. */
+async function explainStoppedK0s(host: Host): Promise<Result<never, AppError> | undefined> {
+  const unit = await host.systemd.status(k0sServiceName("k0scontroller"));
+  if (!unit.ok || isUnitActiveOrStarting(unit.value)) return undefined;
+  return fail("k0s-backup", "k0s is not running on this node, and a backup needs it", {
+    hint: "`cctl status NODE` shows what k0s waits for; do not reset the node before you have a backup (`cctl backup list NODE` lists earlier ones)",
   });
 }
 

@@ -73,6 +73,12 @@ test("a node without etcd, or whose etcd stays down, does not claim to have lost
   expect(await down.backUp()).toContain("k0s backup failed");
 });
 
+test("a backup while k0s is held back names that as the cause, and warns against a reset", async () => {
+  const { host, backUp } = await createSurvivor({ downMs: Infinity });
+  await host.systemd.stop("k0scontroller.service");
+  expect(await backUp()).toMatch(/k0s is not running on this node.*do not reset the node/);
+});
+
 test("a backup between two starts of k0s lists every controller and records that there was no quorum", async () => {
   const { host, backUp } = await createSurvivor({ downMs: 15_000 });
   expect(await backUp()).toBeUndefined();
