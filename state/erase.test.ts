@@ -87,8 +87,8 @@ describe("the erased database", () => {
     erasable.erase({ ...erasure, isKeepingDisks: false });
     expect([erasable.state?.owned.list(), erasable.state?.replacements.done()]).toEqual([[], []]);
     erasable.close();
-    for (const name of readdirSync(directory))
-      expect(readFileSync(join(directory, name), "latin1")).not.toContain("TOPSECRET");
+    for (const file of readdirSync(directory, { recursive: true, withFileTypes: true }).filter((each) => each.isFile()))
+      expect(readFileSync(join(file.parentPath, file.name), "latin1")).not.toContain("TOPSECRET");
   });
 
   test("is recreated if it was damaged or lost", () => {

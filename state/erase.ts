@@ -9,6 +9,7 @@ import { fail } from "../lib/core/app-error.ts";
 import type { NodePaths } from "../lib/core/paths.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
+import { deleteCopyOnChange } from "./copy-keeper.ts";
 import { migrateDatabase } from "./migrate.ts";
 import type { NodeStateStore } from "./open.ts";
 import { createStateStore } from "./open.ts";
@@ -109,6 +110,7 @@ function openReadable(path: string): Database | undefined {
     const [check] = database.pragma("quick_check(1)") as readonly { readonly quick_check: string }[];
     if (check?.quick_check === "ok") {
       migrateDatabase(database);
+      deleteCopyOnChange(database);
       return database;
     }
   } catch {

@@ -80,3 +80,7 @@ export interface NodeClaim {
   /** How the node was claimed: by enrollment, by its document, or in insecure mode without a claim code. */
   readonly by: "enroll" | "document" | "insecure";
 }
+
+/** The hint of a damaged database whose copy is current. The console offers the copy when the status has this fix. */
+export const RESTORE_COPY_HINT =
+  "press k at the node's console to restore the database from its copy; the cluster and its volumes stay";

@@ -13,6 +13,7 @@ import { createConfigBaselineRepository } from "./baseline.ts";
 import { recordBlankReset } from "./blank-reset.ts";
 import type { NodeClaimRepository } from "./claim.ts";
 import { createNodeClaimRepository } from "./claim.ts";
+import { createCopyKeeper, readUsableCopy } from "./copy-keeper.ts";
 import type { DocumentRepository } from "./documents.ts";
 import { createDocumentRepository } from "./documents.ts";
 import { createHistoryEntryRepository } from "./entries.ts";
@@ -25,6 +26,7 @@ import { createStepJournalRepository } from "./journal.ts";
 import type { KeyValueRepository } from "./meta.ts";
 import { createKeyValueRepository } from "./meta.ts";
 import { migrateDatabase } from "./migrate.ts";
+import { RESTORE_COPY_HINT } from "./model.ts";
 import type { OperationRepository } from "./operations.ts";
 import { createOperationRepository } from "./operations.ts";
 import type { OwnedStorageRepository } from "./owned.ts";
@@ -40,7 +42,7 @@ import type { DiskReplacementRepository } from "./replacements.ts";
 import { createDiskReplacementRepository } from "./replacements.ts";
 import { createHistorySizeBound, shrinkDatabaseIfMostlyUnused } from "./size-bound.ts";
 import type { Database } from "./sqlite.ts";
-import { isSqliteError, openDatabase, createDbRevisionReader } from "./sqlite.ts";
+import { createSqliteError, isDamageError, isSqliteError, openDatabase, createDbRevisionReader } from "./sqlite.ts";
 
 /**
  * The node's persistent state. Every call is synchronous and is durable when it returns. A disk failure throws an error
@@ -71,14 +73,14 @@ export interface NodeStateStore {
   snapshotTo(path: string): void;
   /** Makes every write fail at once, or allows writes again. A write to a disk that hangs would block the whole process. */
   setReadOnly(isReadOnly: boolean): void;
-  /** Checks that the database is readable. A failure makes the API return `503` and the status `degraded`. */
+  /** Fails if the database has been damaged since it was opened. It also writes the database's copy, if that is missing. */
   check(): Result<void, AppError>;
   close(): void;
 }
 
 /**
  * Opens the node's database and checks it against the bootstrap marker. After any error the node is not claimed,
- * bootstrapped or changed; k0s keeps running and the status is degraded. The error codes are:
+ * bootstrapped or changed; k0s is left alone and the status is degraded. The error codes are:
  * - `state-lost`: the marker exists but the database does not
  * - `no-baseline`: the node is in service but its baseline is missing
  * - `state-unmarked`: the database says in service but the marker is missing
@@ -92,43 +94,68 @@ export function openState(paths: Pick<NodePaths, "database" | "marker">): Result
     return fail(
       "state-lost",
       `the node's database is missing or empty, although ${paths.marker} shows that the node was bootstrapped`,
-      { hint: RESCUE_HINT },
+      { hint: chooseDamageHint(paths) },
     );
   }
-  let database: Database | undefined;
+  let state: NodeStateStore | undefined;
   try {
-    database = openDatabase(paths.database);
-    const [check] = database.pragma("quick_check(1)") as readonly { readonly quick_check: string }[];
-    if (check?.quick_check !== "ok") {
-      database.close();
-      return fail(
-        "state-corrupt",
-        `the node's database is corrupt: ${check?.quick_check ?? "the integrity check returned no result"}`,
-        {
-          hint: RESCUE_HINT,
-        },
-      );
-    }
-    migrateDatabase(database);
-    const state = createStateStore(database);
+    state = openVerifiedState(paths);
     if (!isMarked) recordBlankReset(dirname(paths.database), state.meta);
     const consistent = checkMarker(paths, state, isMarked);
     if (consistent.ok) return ok(state);
     state.close();
     return consistent;
   } catch (thrown) {
-    database?.close();
-    if (!isSqliteError(thrown) && !(thrown instanceof Error && "code" in thrown)) throw thrown;
-    const isDamaged = isSqliteError(thrown) && /^SQLITE_(CORRUPT|NOTADB)/.test(thrown.code);
-    return err(
-      appError(
-        isDamaged ? "state-corrupt" : "state-unreadable",
-        `the node's database ${isDamaged ? "is corrupt" : "cannot be opened"}: ${thrown.message}`,
-        { hint: RESCUE_HINT },
-      ),
-    );
+    state?.close();
+    if (!(thrown instanceof Error && "code" in thrown)) throw thrown;
+    return err(describeDatabaseFailure(paths, thrown));
   }
 }
+
+/** Opens, checks and migrates the database, and throws SQLite's error on failure. */
+function openVerifiedState(paths: Pick<NodePaths, "database">): NodeStateStore {
+  const database = openDatabase(paths.database, { keepsCopy: true });
+  try {
+    const verdict = String(database.pragma("quick_check(1)", { simple: true }));
+    if (verdict !== "ok") throw createSqliteError("SQLITE_CORRUPT", verdict);
+    const copy = createCopyKeeper(database);
+    copy.watchTables();
+    migrateDatabase(database);
+    copy.watchTables();
+    copy.verify();
+    const state = createStateStore(database);
+    return {
+      ...state,
+      check() {
+        try {
+          copy.verify();
+          return ok(undefined);
+        } catch (thrown) {
+          if (!isSqliteError(thrown)) throw thrown;
+          return err(describeDatabaseFailure(paths, thrown));
+        }
+      },
+      close() {
+        copy.flush();
+        state.close();
+      },
+    };
+  } catch (thrown) {
+    database.close();
+    throw thrown;
+  }
+}
+
+function describeDatabaseFailure(paths: Pick<NodePaths, "database">, thrown: Error): AppError {
+  // SQLite starts its findings with a line that names the database.
+  const cause = thrown.message.replace(/^\*{3}.*\n/, "").split("\n")[0];
+  return isDamageError(thrown)
+    ? appError("state-corrupt", `the node's database is corrupt: ${cause}`, { hint: chooseDamageHint(paths) })
+    : appError("state-unreadable", `the node's database cannot be opened: ${cause}`, { hint: REBOOT_HINT });
+}
+
+const chooseDamageHint = ({ database }: Pick<NodePaths, "database">): string =>
+  readUsableCopy(database) === undefined ? `it has no current copy; ${RESCUE_HINT}` : RESTORE_COPY_HINT;
 
 /**
  * Opens a database for which `openState` returns `no-baseline`, only for `baseline adopt`. The node's existing claim
@@ -138,7 +165,7 @@ export function openStateWithoutBaseline(paths: Pick<NodePaths, "database" | "ma
   const opened = openState(paths);
   if (opened.ok) opened.value.close();
   if (opened.ok || opened.error.code !== "no-baseline") return undefined;
-  return createStateStore(openDatabase(paths.database));
+  return openVerifiedState(paths);
 }
 
 /** Creates an in-memory state, for tests and for the API to use when the real database cannot be opened. */
@@ -148,9 +175,9 @@ export function createInMemoryState(): NodeStateStore {
   return createStateStore(database);
 }
 
-const ADOPT_HINT =
-  "provide the document that was last applied: `cctl baseline adopt NODE --file FILE`; Kubernetes keeps running";
-const RESCUE_HINT = "Kubernetes keeps running; restore a backup or reset the node at the console";
+const ADOPT_HINT = "provide the document that was last applied: `cctl baseline adopt NODE --file FILE`";
+const RESCUE_HINT = "reset the node from the rescue entry of its boot menu, then join it again or restore a backup";
+const REBOOT_HINT = "press p at the node's console to reboot it; if the fault returns, check the system disk";
 
 /** Creates all repositories on one database connection. Unlike `openState`, it does not check the bootstrap marker. */
 export function createStateStore(
@@ -184,14 +211,7 @@ export function createStateStore(
     shrinkIfMostlyUnused: () => shrinkDatabaseIfMostlyUnused(database),
     snapshotTo: (path) => void database.prepare("VACUUM INTO ?").run(path),
     setReadOnly: (isReadOnly) => void database.pragma(`query_only = ${isReadOnly}`),
-    check() {
-      try {
-        database.prepare("SELECT count(*) FROM meta").get();
-        return ok(undefined);
-      } catch (thrown) {
-        return fail("state-unreadable", `failed to read the node's database: ${String(thrown)}`);
-      }
-    },
+    check: () => ok(undefined),
     close: () => void database.close(),
   };
 }

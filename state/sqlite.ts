@@ -2,7 +2,7 @@
  * Opens SQLite databases. The compiled binary unpacks the native addon into `$TMPDIR`, which must be private and
  * executable, so the systemd units set `TMPDIR=/var/lib/corium/tmp`.
  */
-import { chmodSync, closeSync, mkdirSync, openSync } from "node:fs";
+import { chmodSync, closeSync, mkdirSync, openSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 
 import type SqliteDatabase from "better-sqlite3";
@@ -11,6 +11,9 @@ export type Database = SqliteDatabase.Database;
 
 const BUSY_TIMEOUT_MS = 10_000;
 const OPEN_TRIES = 20;
+
+/** The mode of a database whose copy is current. The sticky bit has no other effect on a file (state/copy-keeper.ts). */
+export const COPY_KEPT_MODE = 0o1600;
 
 /**
  * Loads the SQLite addon on first use, so that commands without state do not pay for it. A build includes only its own
@@ -22,14 +25,16 @@ export function loadSqlite(): typeof SqliteDatabase {
 
 /**
  * Opens a database, and throws SQLite's error on failure. `:memory:` is for tests and for a node whose database is
- * lost.
+ * lost. Unless the caller keeps the database's copy, that copy no longer counts as current.
  */
-export function openDatabase(path: string): Database {
+export function openDatabase(path: string, { keepsCopy = false } = {}): Database {
   if (path !== ":memory:") {
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     // Create the file here so that it is never readable by others. The -wal and -shm files inherit its mode.
-    closeSync(openSync(path, "a", 0o600));
-    chmodSync(path, 0o600);
+    // An existing file is not opened, because closing it would release the locks of this process's other connections.
+    const mode = statSync(path, { throwIfNoEntry: false })?.mode;
+    if (mode === undefined) closeSync(openSync(path, "a", 0o600));
+    if (!keepsCopy || ((mode ?? 0) & 0o7777) !== COPY_KEPT_MODE) chmodSync(path, 0o600);
   }
   const Sqlite = loadSqlite();
   const database = new Sqlite(path, { timeout: BUSY_TIMEOUT_MS });
@@ -63,6 +68,14 @@ export function createDbRevisionReader(database: Database): () => number {
 
 export const isSqliteError = (thrown: unknown): thrown is Error & { readonly code: string } =>
   thrown instanceof Error && "code" in thrown && String(thrown.code).startsWith("SQLITE_");
+
+/** Returns true if the file's content is wrong or cannot be read from the disk. */
+export const isDamageError = (thrown: unknown): boolean =>
+  isSqliteError(thrown) && /^SQLITE_(CORRUPT|NOTADB|IOERR_(READ|SHORT_READ|CORRUPTFS))/.test(thrown.code);
+
+/** Creates an error that callers handle like one of SQLite's own. */
+export const createSqliteError = (code: `SQLITE_${string}`, message: string): Error =>
+  Object.assign(new Error(message), { code });
 
 /** Retries on SQLITE_BUSY, which SQLite returns without waiting when waiting could deadlock. */
 function retryBusy(work: () => void): void {

@@ -393,7 +393,7 @@ describe("architecture", () => {
         .map(([file]) => file);
     expect(engines(fakeSources({ "cctl/a.ts": 'import { Database } from "bun:sqlite";\n' }))).toEqual(["cctl/a.ts"]);
     expect(engines(fakeSources({ "cctl/b.ts": "const database = openDatabase(path);\n" }))).toEqual(["cctl/b.ts"]);
-    expect(engines(sources)).toEqual(["state/erase.ts", "state/open.ts", "state/sqlite.ts"]);
+    expect(engines(sources)).toEqual(["state/copy-restore.ts", "state/erase.ts", "state/open.ts", "state/sqlite.ts"]);
   });
 
   test("a file that decides never uses one that acts", () => {

@@ -1,15 +1,23 @@
 /** Tests the compiled `corium serve` as systemd runs it: its environment, signals and exit codes. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { connect as connectTcp } from "node:net";
 import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
 
+import { ensureFingerprintKey } from "../apply/fingerprint-key.ts";
 import { nodePaths } from "../lib/core/paths.ts";
 import { formatTemporaryFileName } from "../lib/core/temporary.ts";
+import { realRandom } from "../lib/host/random.ts";
+import { parseOperatorCa } from "../lib/pki/authority.ts";
+import { createOperatorCa, issueClientCertificate } from "../lib/pki/issue.ts";
+import { verifyClientCertificate } from "../lib/pki/verify.ts";
 import { openState } from "../state/open.ts";
 import { type TestDaemon, createDaemonHarness, writeBootstrappedState } from "./support/daemon.ts";
+import { damageDatabase } from "./support/damaged-database.ts";
+import { unwrap } from "./support/unwrap.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -194,6 +202,34 @@ describe("a database that can't be used", () => {
       tls: { rejectUnauthorized: false },
     });
     expect(response.status).toBe(503);
+    expect(await stop(daemon)).toBe(0);
+  });
+
+  test("with a damaged database, the copy decides who may read the status, and nobody gets the document", async () => {
+    const common = { nowMs: Date.now(), random: realRandom };
+    const authority = await createOperatorCa({ commonName: "operators", ...common });
+    const issue = (name: string) => issueClientCertificate({ authority, name, role: "admin", ...common });
+    const [alice, bob] = [await issue("alice"), await issue("bob")];
+    const ca = unwrap(parseOperatorCa(authority.certificate));
+    const { issuer, serial } = unwrap(verifyClientCertificate(new X509Certificate(bob.certificate).raw, ca));
+    const stateDir = newStateDir();
+    writeBootstrappedState(stateDir, "role: single\n", {
+      also({ claim, meta }) {
+        ensureFingerprintKey(meta, realRandom);
+        claim.record({ operatorCA: authority.certificate, fingerprint: "SHA256:ca", atMs: 1, by: "enroll" });
+        claim.revoke(issuer, serial, 1);
+      },
+    });
+    damageDatabase(stateDir);
+    const daemon = await start(stateDir);
+    const get = async ({ certificate: cert, privateKey: key }: typeof alice, path: string) => {
+      const tls = { cert, key, rejectUnauthorized: false };
+      const response = await fetch(`https://127.0.0.1:${daemon.port}${path}`, { tls, keepalive: false });
+      return [response.status, await response.text()];
+    };
+    expect(await get(alice, "/v1/node")).toEqual([200, expect.stringContaining("press k")]);
+    expect(await get(bob, "/v1/node")).toEqual([401, expect.stringContaining("revoked")]);
+    expect(await get(alice, "/v1/config")).toEqual([503, expect.stringContaining("press k")]);
     expect(await stop(daemon)).toBe(0);
   });
 

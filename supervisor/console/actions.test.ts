@@ -62,6 +62,7 @@ async function press(key: string, typed: readonly string[], view = guardedView, 
     get: record,
     call: record,
     decideMovedOrClone: record,
+    handleDatabaseRequest: record,
     collectView: async () => currentView,
   };
   await runConsoleAction(key, view, ports);
@@ -87,7 +88,7 @@ describe("on an encrypted node", () => {
       expect(otherLines).toEqual([]);
       guarded.push(key);
     }
-    expect(guarded.join("")).toBe("abcdefilnrstuv");
+    expect(guarded.join("")).toBe("abcdefiklnrstuv");
   });
 
   test("rebooting needs no recovery key", async () => {

@@ -3,6 +3,7 @@ import { generateRecoveryKey } from "../../luks/system/recovery-key.ts";
 import { startBootstrapRetryDialogue, startOpenApiPortDialogue, startPowerDialogue } from "./action-dialogue.ts";
 import { startAddressDialogue } from "./address-dialogue.ts";
 import { startRaidStartDialogue } from "./array-dialogue.ts";
+import { type DatabaseRequest, startDatabaseRestoreDialogue } from "./database-dialogue.ts";
 import { DIALOGUE_INPUT_TIMEOUT_MS, type DialogueRequestResult, formatForTerminal } from "./dialogue.ts";
 import { displayedNodeName, hasLockedVolume, isNodeInService, renderFullStatusLines } from "./frame.ts";
 import type { LocalApiGetter } from "./gather.ts";
@@ -25,6 +26,7 @@ export interface ConsoleActionPorts extends RecoveryKeyPromptPorts {
   readonly get: LocalApiGetter;
   readonly call: ConsoleApiCaller;
   readonly decideMovedOrClone: (decision: MovedOrCloneDecision) => Promise<DialogueRequestResult>;
+  readonly handleDatabaseRequest: (request: DatabaseRequest) => Promise<DialogueRequestResult>;
   readonly collectView: () => Promise<ConsoleView>;
 }
 
@@ -78,6 +80,14 @@ const ACTIONS: ReadonlyMap<string, ConsoleAction> = new Map(
       isAvailable: ({ boot }) => boot?.mode === "live",
       run: (view, ports) =>
         apiDialogue(() => startInstallDialogue(generateRecoveryKey(ports.host.random)))(view, ports),
+    },
+    k: {
+      help: "restore a damaged database from its copy",
+      run: (view, { terminal, handleDatabaseRequest, signal }) =>
+        runDialogue(terminal, startDatabaseRestoreDialogue(displayedNodeName(view)), {
+          perform: handleDatabaseRequest,
+          signal,
+        }),
     },
     p: { help: "reboot or shut down", run: apiDialogue(startPowerDialogue) },
     r: {

@@ -36,6 +36,7 @@ import {
 import { createLineBufferedTerminal } from "./terminal.ts";
 import { runWithTty, type Tty } from "./tty.ts";
 import { parseTypedLine } from "./typed-line.ts";
+import { createDatabaseRequestHandler, withPowerFallback } from "./without-api.ts";
 import { renderSerialRedraw, renderSerialChanges, renderFullRepaint, renderChangedRows } from "./writer.ts";
 
 const usage = "usage: corium console TTY | corium console --once\n";
@@ -66,7 +67,11 @@ export const consoleCommand: CliCommandHandler = async (argv, io) => {
 const host = createRealHost();
 const paths = nodePaths();
 const get = createLocalApiGetter(paths.socket);
-const call = createSocketApiCaller(paths.socket, (ms) => host.clock.sleep(ms));
+const call = withPowerFallback(
+  host,
+  createSocketApiCaller(paths.socket, (ms) => host.clock.sleep(ms)),
+);
+const handleDatabaseRequest = createDatabaseRequestHandler(host, paths);
 const decideMovedOrClone = createMovedOrCloneDecisionHandler(host, paths, call);
 const network = createNodeNetworkReader(host);
 const events = createRecentEventReader(get);
@@ -80,7 +85,16 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
   let lastDaemonPid: string | undefined;
   let misses = 0;
   const terminal = createLineBufferedTerminal(tty, host, io.signal);
-  const ports = { host, terminal, signal: io.signal, get, call, decideMovedOrClone, collectView };
+  const ports = {
+    host,
+    terminal,
+    signal: io.signal,
+    get,
+    call,
+    decideMovedOrClone,
+    handleDatabaseRequest,
+    collectView,
+  };
   let getCached = withCachedFirstBootStatus(get, host, paths);
   let view: ConsoleView | undefined;
   const draw = async (next: ConsoleView): Promise<void> => {

@@ -19,6 +19,8 @@ export interface DialogueFailure {
   readonly lines: readonly string[];
   /** Set if the change was completed or started, or may have been because the response was lost. */
   readonly isOperationStarted?: true;
+  /** Set if nothing listens on the API's socket. */
+  readonly isUnsent?: true;
   /** The API's reason code. */
   readonly reason?: ErrorCode | undefined;
 }

@@ -4,6 +4,7 @@
  */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
+import { RESTORE_COPY_HINT } from "../../state/model.ts";
 import { formatMovedDiskBlockReason, MOVED_OR_CLONED_DISK_HINT } from "../node/machine-change-hold.ts";
 import type { ConsoleView } from "./model.ts";
 import { formatWarningLine } from "../node/bootstrap-status.ts";
@@ -19,6 +20,7 @@ export const TERMINAL_ROWS = 24;
 /** Renders the most useful keys. Each key is followed by Enter, and Enter alone redraws everything. */
 export function renderKeyHelpLine(view: ConsoleView): string {
   if (view.isKeyRequired === true) return "keys: p power, Enter; with the recovery key: v details, l, d, n, c, r, t";
+  if (isCopyOffered(view)) return "keys: k restore the database, d disks, n network, p power, ? all";
   if (view.diskMove !== undefined) return "keys: b moved or clone, l log, d disks, n network, p power, ? all";
   const more = view.boot?.mode === "live" ? " i install," : isNodeInService(view) ? " r previous," : "";
   // Only one of these keys is listed, so that the line fits in 80 columns.
@@ -30,6 +32,9 @@ export function renderKeyHelpLine(view: ConsoleView): string {
 /** Returns true while an NTP server or an operator has to set the clock, for bootstrap or for the node's health. */
 const isClockWrong = (view: ConsoleView): boolean =>
   listConsoleProblems(view).some(({ code }) => code === "clock-suspect");
+
+const isCopyOffered = ({ node }: ConsoleView): boolean =>
+  node?.health.checks?.some(({ fix }) => fix === RESTORE_COPY_HINT) ?? false;
 
 export const hasLockedVolume = ({ node }: Pick<ConsoleView, "node">): boolean =>
   node?.storage.volumes?.some(({ state }) => state === "locked") ?? false;
@@ -57,6 +62,7 @@ function renderPublicStatusLines(view: ConsoleView): readonly string[] {
     renderPublicHealth(view),
     ...renderDiskMove(view),
     ...(bootstrap === undefined || bootstrap.state === "done" ? [] : [`first boot: ${bootstrap.state}`]),
+    ...(isCopyOffered(view) ? ["database: damaged; press k to restore it from its copy"] : []),
     ...(isClockWrong(view) ? ["clock: wrong; press s to set it"] : []),
     ...(node?.operation === undefined ? [] : [`operation: ${node.operation.kind}`]),
     ...(isUnclaimed ? ["unclaimed: press v and enter the recovery key to see the claim code"] : []),

@@ -79,7 +79,7 @@ export const createSocketApiCaller =
     const pendingResponse = send().catch((error: unknown): DialogueRequestResult => ({
       ok: false,
       lines: ["the node's API is not responding"],
-      ...(isConnectFailure(error) ? {} : { isOperationStarted: true }),
+      ...(isConnectFailure(error) ? { isUnsent: true } : { isOperationStarted: true }),
     }));
     if (isLong !== true) return pendingResponse;
     const assumedAccepted = sleep(ASSUME_ACCEPTED_AFTER_MS).then((): DialogueRequestResult => ({ ok: true, json: {} }));

@@ -57,7 +57,7 @@ async function readFilesystem(
       `failed to read the node's release and document from the state partition ${device}`,
       {
         cause: { code, message },
-        hint: "check and repair the partition from the rescue menu; if the state is lost, reinstall the node",
+        hint: "check and repair the partition from the rescue menu, or boot the node and press k at its console to restore a damaged database; if the state is lost, reinstall the node",
       },
     );
   } finally {

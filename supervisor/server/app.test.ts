@@ -131,7 +131,7 @@ describe("every response", () => {
     const lost = await fakeApi({ stateProblem: { code: "state-lost", message: "the database is not there" } });
     const refused = await lost.call("GET", "/v1/operations");
     expect([refused.status, refused.json["reason"]]).toEqual([503, "state-lost"]);
-    expect((await lost.call("POST", "/v1/lifecycle/reboot")).status).toBe(503);
+    expect((await lost.call("POST", "/v1/lifecycle/cordon")).status).toBe(503);
     expect((await lost.call("GET", "/v1/health")).status).toBe(200);
     const enrolled = await lost.call("POST", "/v1/enroll", { as: { kind: "unclaimed" }, json: {} });
     expect(enrolled.status).toBe(503);

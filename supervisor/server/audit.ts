@@ -42,6 +42,7 @@ export function audit(services: ApiServices, route: Route | BackupStoreUploaderR
       if (isRefused) state.audit.addRefusal(record, host.clock.monotonicMs());
       else state.audit.add(record);
     } catch (thrown) {
+      if (route.needsNoAudit === true && isSqliteError(thrown)) return;
       // Hono would copy the headers of the response that is replaced, including its content-length.
       c.res = undefined;
       c.res = respond(c, isSqliteError(thrown) ? auditFailure(refusal, isDryRun, thrown) : logExceptionAs500(thrown));
@@ -68,7 +69,7 @@ export async function flushRefusalCountsUntil(
 const describeDatabaseError = ({ code }: { readonly code: string }): string =>
   code === "SQLITE_FULL"
     ? "the state partition is full, so nothing can be recorded (SQLITE_FULL); free up space in /var/lib/corium"
-    : `the state database is unusable (${code})`;
+    : `the state database is unusable (${code}); see \`cctl status NODE\`, or try \`cctl reboot NODE\``;
 
 /** Builds the response for a failed audit write. The caller must still learn whether the request was executed. */
 function auditFailure(
@@ -78,19 +79,15 @@ function auditFailure(
 ): ErrorResponse {
   const { error, operation } = refusal?.said ?? {};
   const summary = error ?? (isDryRun ? "nothing was changed" : "the request was executed");
-  return problem(
-    503,
-    `${summary}; failed to write the audit log: ${describeDatabaseError(thrown)}; Kubernetes keeps running`,
-    {
-      reason: "state",
-      ...(operation === undefined ? {} : { operation }),
-    },
-  );
+  return problem(503, `${summary}; failed to write the audit log: ${describeDatabaseError(thrown)}`, {
+    reason: "state",
+    ...(operation === undefined ? {} : { operation }),
+  });
 }
 
 export function exceptionToResponse(thrown: unknown): ErrorResponse {
   if (isSqliteError(thrown)) {
-    return problem(503, `${describeDatabaseError(thrown)}; Kubernetes keeps running`, { reason: "state" });
+    return problem(503, `${describeDatabaseError(thrown)}`, { reason: "state" });
   }
   return logExceptionAs500(thrown);
 }

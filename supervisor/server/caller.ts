@@ -150,7 +150,7 @@ export function createAuthenticator(
     } catch (thrown) {
       if (thrown instanceof UnreadableCaError) return { kind: "undecided", error: thrown.reason };
       if (!isSqliteError(thrown)) throw thrown;
-      const message = `failed to read the state database (${thrown.code}); Kubernetes keeps running`;
+      const message = `failed to read the state database (${thrown.code}); press k at the node's console to check it, or p to reboot`;
       return { kind: "undecided", error: appError("state", message) };
     }
   };

@@ -62,6 +62,8 @@ export interface RouteDefinition<I extends OperationId = OperationId> {
   readonly bytes?: string;
   /** The route works even when the state database is unusable. */
   readonly needsNoState?: true;
+  /** The response stands even if its audit record cannot be written. Such a route must neither grant nor reveal anything. */
+  readonly needsNoAudit?: true;
 }
 
 interface RouteOf<I extends OperationId, B = unknown> extends RouteDefinition<I> {

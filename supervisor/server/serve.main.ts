@@ -18,6 +18,7 @@ import { loadX509 } from "../../lib/pki/x509.ts";
 import { runUntilStopped, withStoppableWaits } from "../../lib/wait/stoppable-host.ts";
 import { finishPendingSecretChange } from "../../provision/machine/store-secrets.ts";
 import { createSeedReader } from "../../provision/seed/read.ts";
+import { openCopyReadOnly } from "../../state/copy-restore.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createInMemoryState, openState, openStateWithoutBaseline } from "../../state/open.ts";
 import { finishInterruptedOperations, withOperationEndListener } from "../../state/runner.ts";
@@ -42,6 +43,7 @@ import { createApi } from "./app.ts";
 import { flushRefusalCountsUntil } from "./audit.ts";
 import { createAuthenticator } from "./caller.ts";
 import { createConnectionRegistry } from "./connections.ts";
+import { waitForDatabaseDamage } from "./database-watch.ts";
 import type { ClaimCodeVerifier } from "./enrollment.ts";
 import { startListeners } from "./start-listeners.ts";
 import { loadOrCreateClaimCode } from "./enrollment.ts";
@@ -103,10 +105,8 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   else emit(formatError(opened.error));
   let wakeWatches: (() => void) | undefined;
   const incomplete = opened.ok ? undefined : openStateWithoutBaseline(paths);
-  const steady = createWriteBufferedState(opened.ok ? opened.value : (incomplete ?? createInMemoryState()), {
-    clock: host.clock,
-    emit,
-  });
+  const found = opened.ok ? opened.value : (incomplete ?? openCopyReadOnly(paths));
+  const steady = createWriteBufferedState(found ?? createInMemoryState(), { clock: host.clock, emit });
   const state = withOperationEndListener(steady, () => wakeWatches?.());
   const stateProblem = opened.ok ? undefined : opened.error;
   const parse = (text: string, nowMs: number) =>
@@ -123,7 +123,8 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   }
   const shutdown = new AbortController();
   const stopSignal = AbortSignal.any([io.signal, shutdown.signal]);
-  const adopted = new AbortController();
+  // The daemon opens its database only when it starts, so it exits for systemd to restart it.
+  const restart = new AbortController();
   let recovering: Promise<void> | undefined;
   const diskMove = await readDiskMoveMarker(host, paths);
   if (diskMove !== undefined) await postponeInterruptedChangeRecovery(gate);
@@ -193,7 +194,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     connections,
     findOwn,
     emit,
-    onAdopted: isAdoptable ? () => adopted.abort() : undefined,
+    onAdopted: isAdoptable ? () => restart.abort() : undefined,
   });
   wakeWatches = () => {
     services.status.invalidate();
@@ -254,7 +255,12 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     const others = { host, state, boot, inventory: inventoryOf, emit, signal: shutdown.signal };
     warnAboutOtherInstallations(others).catch((thrown: unknown) => emit(String(thrown)));
   }
-  const signal = AbortSignal.any([io.signal, adopted.signal]);
+  void waitForDatabaseDamage({ clock: host.clock, state }, stopSignal).then((damage) => {
+    if (damage === undefined) return;
+    emit(`${damage.message}; restarting`);
+    restart.abort();
+  });
+  const signal = AbortSignal.any([io.signal, restart.signal]);
   const isDisabled = await watchDocumentApiSettings({ services, state, mode, findOwn, emit, signal });
   clearInterval(watchdog);
   notify("STOPPING=1");

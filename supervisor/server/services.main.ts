@@ -144,6 +144,7 @@ export function createDaemonServices(start: DaemonStart) {
     paths,
     version,
     state,
+    emit,
     bootstrap,
     ...(stateProblem === undefined ? {} : { stateProblem }),
     ...(enrollment === undefined ? {} : { enrollment }),

@@ -36,6 +36,8 @@ export interface ApiServices {
   readonly paths: NodePaths;
   readonly version: string;
   readonly state: NodeStateStore;
+  /** Writes a line to the daemon's journal. */
+  readonly emit: (line: string) => void;
   /** Set when the database is unusable. Routes that depend on it then respond with 503. */
   readonly stateProblem?: AppError;
   /**

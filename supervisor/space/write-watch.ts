@@ -27,8 +27,6 @@ const DATA_DISK_WRITE_MS = 86_400_000;
 const STATE_POINT = nodePaths().stateDir;
 const SYSTEM_POINTS = [STATE_POINT, "/var"];
 const HUNG: WriteProbeResult = { state: "failed", reason: "a write has not finished for over a minute" };
-/** `cctl reboot` needs the state database. */
-const STATE_FIX = "switch the machine off and on; if the fault returns, replace the system disk";
 
 /** A directory whose declared disk is not mounted is left to the check of that mount. */
 function listProbedMountPoints(document: Document, mounted: readonly string[]): readonly string[] {
@@ -71,7 +69,7 @@ export function createDiskWriteWatcher(watch: DiskWriteWatchDependencies): Check
     if (result.state === "writable") return [];
     if (result.state === "unknown") return watcher.healthProblems().filter(({ subject }) => subject === point);
     const cause = `${point} does not accept writes: ${result.reason}`;
-    return [{ code: "writes-failing", subject: point, cause, ...(point === STATE_POINT && { fix: STATE_FIX }) }];
+    return [{ code: "writes-failing", subject: point, cause }];
   }
 
   async function read(): Promise<readonly HealthProblem[] | undefined> {

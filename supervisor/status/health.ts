@@ -21,6 +21,8 @@ import { findSpaceProblems } from "../space/plan.ts";
 
 export interface NodeHealthInputs {
   readonly problems: readonly string[];
+  /** The next step if the database is among the `problems`. */
+  readonly stateFix?: string | undefined;
   readonly diskMove?: DiskMoveBetweenMachines | undefined;
   readonly isInService: boolean;
   readonly bootstrap: BootstrapStatus["state"];
@@ -63,7 +65,9 @@ export function evaluateNodeHealth(inputs: NodeHealthInputs): Pick<NodeAnswer["h
   // The hints for a node in service would mislead while it is held back: a clone must not be given the original's
   // address.
   const isServing = isInService && diskMove === undefined;
-  const results: CheckResult[] = [{ code: "state-unusable", cause: problems.join("; ") || undefined }];
+  const results: CheckResult[] = [
+    { code: "state-unusable", cause: problems.join("; ") || undefined, fix: inputs.stateFix },
+  ];
   if (diskMove !== undefined) results.push({ code: "disk-moved", cause: formatMovedDiskBlockReason(diskMove) });
   if (inputs.bootstrap === "failed" && !isInService) results.push({ code: "bootstrap-failed", cause: "failed" });
   if (isServing) results.push(...checkKubernetes(inputs));
@@ -83,6 +87,12 @@ export function evaluateNodeHealth(inputs: NodeHealthInputs): Pick<NodeAnswer["h
   );
   return { verdict: evaluateVerdict(failed), checks };
 }
+
+/** The usual fix, to run a backup now, cannot work while k0s is stopped. */
+const withBackupFixFor = (kubernetes: NodeAnswer["kubernetes"], problem: HealthProblem): HealthProblem =>
+  kubernetes?.active === false && (problem.code === "backup-failed" || problem.code === "backup-missed")
+    ? { ...problem, fix: problem.fix ?? "get k0s running first, because a backup needs it" }
+    : problem;
 
 function checkKubernetes(inputs: NodeHealthInputs): readonly CheckResult[] {
   const { kubernetes, outage } = inputs;
@@ -141,7 +151,8 @@ function checkServices(inputs: NodeHealthInputs): readonly CheckResult[] {
   const { keptAddress, healthProblems } = inputs;
   const isChangeReported = healthProblems.some(({ code }) => code === "network-changed" || code === "address-lost");
   if (keptAddress !== undefined && !isChangeReported) results.push(describeKeptAddress(keptAddress));
-  results.push(...healthProblems.filter((problem) => !explained.includes(problem)));
+  const unexplained = healthProblems.filter((problem) => !explained.includes(problem));
+  results.push(...unexplained.map((problem) => withBackupFixFor(inputs.kubernetes, problem)));
   for (const { name: subject, state } of inputs.volumes) {
     if (state === "open") results.push({ code: "volume-locked", subject });
     else if (state === "locked") results.push({ code: "volume-locked", subject, cause: "locked" });

@@ -70,3 +70,14 @@ test("a worker that cannot learn its readiness points to the controller, and a c
   });
   expect(fixes).toEqual([expect.stringContaining("controller is switched on"), expect.stringContaining("cctl logs")]);
 });
+
+test.each(["backup-failed", "backup-missed"] as const)("%s advises a backup only while k0s runs", (code) => {
+  const nothing = { problems: [], unread: [], arrays: [], mounts: [], volumes: [], overlay: [], gone: [], addons: [] };
+  const inputs = { ...nothing, isInService: true, bootstrap: "done", ha: undefined } as const;
+  const fixes = [true, false].map((active) => {
+    const kubernetes = { version: "v1", service: "k0scontroller.service", active };
+    const { checks } = evaluateNodeHealth({ ...inputs, kubernetes, healthProblems: [{ code, cause: "no backup" }] });
+    return checks.find((check) => check.code === code)?.fix;
+  });
+  expect(fixes).toEqual([expect.stringContaining("cctl backup run"), expect.stringContaining("get k0s running")]);
+});

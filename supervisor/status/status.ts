@@ -255,6 +255,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const keptAddress = await readKeptAddress(host, paths);
     const health = evaluateNodeHealth({
       problems: [...problems(), ...(await findInterruptedReset()), ...(await findStateDiskSpaceProblems(host, paths))],
+      stateFix: input.stateProblem?.hint,
       diskMove: input.diskMove,
       isInService: isInService(),
       bootstrap,

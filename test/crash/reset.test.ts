@@ -63,6 +63,8 @@ const STATE: Readonly<Record<string, string>> = {
   "luks/vault.key": "passphrase\n",
   bootstrapped: "",
   "corium.db": "",
+  "state/corium.db.copy": "claim\n",
+  "state/corium.db.damaged": "claim\n",
 };
 
 function disks(): readonly VolatileDisk[] {
@@ -251,6 +253,8 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
       testCase.isKeepingClaim === true ? paths.config : `${paths.stateDir}/api/server.pem`,
       `${paths.stateDir}/api/unlock-identity.json`,
       `${paths.stateDir}/luks/vault.key`,
+      `${paths.stateDir}/state/corium.db.copy`,
+      `${paths.stateDir}/state/corium.db.damaged`,
     ].filter((path) => host.node(path) !== undefined),
     ...host.paths("/var/lib/k0s/"),
     ...host.paths("/opt/cni/bin/"),

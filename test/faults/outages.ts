@@ -1,8 +1,12 @@
 /** Reproduces the troubleshooting page's entries about the outages of a running cluster. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { createDiskWriteWatcher } from "../../supervisor/space/write-watch.ts";
 import { fail } from "../../lib/core/app-error.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { createInMemoryState } from "../../state/open.ts";
+import { createInMemoryState, openState } from "../../state/open.ts";
+import { renderStatusLines } from "../../supervisor/console/frame.ts";
 import { describeFailedChecks } from "../../supervisor/status/health.ts";
 import type { NodeStatusDependencies } from "../../supervisor/status/status.ts";
 import { createDatastoreWatcher } from "../../supervisor/watches/datastore-watch.ts";
@@ -10,6 +14,8 @@ import { createEtcdWatcher } from "../../supervisor/watches/etcd-watch.ts";
 import { createLayerWatcher } from "../../supervisor/watches/layer-watch.ts";
 import { createSimAuthority, issueSimCertificate } from "../qemu/k0s-sim/certificates.ts";
 import { createClusterSite } from "../stories/cluster-site.ts";
+import { writeBootstrappedState } from "../support/daemon.ts";
+import { damageDatabase } from "../support/damaged-database.ts";
 import { makeDocument } from "../support/document-fixture.ts";
 import { createFakeEtcd, fillFakeEtcd, joinFakeEtcd } from "../support/fake-etcd.ts";
 import { fakeHost } from "../support/fake-host.ts";
@@ -42,6 +48,17 @@ export async function reportReadOnlyDisk(): Promise<string> {
   const watch = createDiskWriteWatcher({ ...createWatchPorts(), host, document: () => document });
   await watch.round();
   return reportFailedChecks({ healthProblems: watch.healthProblems });
+}
+
+export async function reportDamagedDatabase(): Promise<string> {
+  const paths = nodePaths(mkdtempSync(`${tmpdir()}/corium-damaged-`));
+  writeBootstrappedState(paths.stateDir, "role: single\n");
+  damageDatabase(paths.stateDir);
+  const opened = openState(paths);
+  rmSync(paths.stateDir, { recursive: true });
+  if (opened.ok) return "the database was opened";
+  const node = await createTestStatusService(createInMemoryState(), { stateProblem: opened.error }).node();
+  return renderStatusLines({ version: "1.2.3", hostname: "n1", addresses: [], events: [], node }).join("\n");
 }
 
 export async function reportDamagedImage(): Promise<string> {

@@ -251,6 +251,7 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
   "A filesystem is not mounted": () =>
     status({ mounts: async () => [{ path: "/var/lib/k0s", source: "", filesystem: "", mounted: false }] }),
   "A disk does not accept writes": outages.reportReadOnlyDisk,
+  "The node's database is damaged": outages.reportDamagedDatabase,
   "A disk is full": outages.reportFullDisk,
   "An encrypted volume stays locked": () =>
     status({ volumes: async () => [{ name: "vault", unlock: "tpm2", state: "locked" }] }),

@@ -95,7 +95,7 @@ describe("changes made outside the API", () => {
 
   test("the edit stays pending after a boot, and a changed renderer rewrites k0s.yaml once", async () => {
     // Makes the node look as it would to a release with a different renderer, and hand-edits the persistent copy of
-    // k0s.yaml.
+    // k0s.yaml. Without the chmod, the edited database would count as damaged (ADR 0419).
     await run(`cat >/run/.older.js <<'END'
 import { Database } from "bun:sqlite";
 const values = ['$."/etc/k0s/k0s.yaml"', "of another renderer"];
@@ -103,6 +103,7 @@ const query = "UPDATE baseline SET render_version = 0, rendered = json_set(rende
 new Database("/var/lib/corium/corium.db").run(query, values);
 END
 BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file /run/.older.js
+chmod 600 /var/lib/corium/corium.db
 sed -i 's/enabled: false/enabled: true/' /var/lib/corium/etc/k0s/k0s.yaml; sync`);
     await node.cut();
     await switchOn();

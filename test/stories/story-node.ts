@@ -147,6 +147,7 @@ export async function startStoryNode(
     paths,
     version,
     state,
+    emit: () => undefined,
     enrollment: enrollment.value,
     config: { parse, findOwn: async () => ({ kind: "none" }), redact: () => "(redacted)" },
     bootstrap,

@@ -76,6 +76,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
     paths,
     version: "1.2.3",
     state,
+    emit: () => undefined,
     enrollment: opened.value,
     config: {
       parse: (text, nowMs = fake.clock.nowMs()) => parseSentDocument(state, text, { nowMs }),

@@ -71,7 +71,7 @@ async function listSupportParts(services: ApiServices): Promise<readonly Support
     if (!report.ok) throw new Error(formatErrorForResponse(report.error));
     return { json: report.value, note: report.value.problems.join("; ") || undefined };
   };
-  // The substitute for an unopenable database is empty, so report the error instead of empty records.
+  // The substitute for an unopenable database lacks its history, so report the error instead of incomplete records.
   const records = listDatabaseSupportParts(services).map((part) =>
     stateProblem !== undefined && part.name.endsWith(".json")
       ? failingPart(part.name, formatErrorForResponse(stateProblem))
