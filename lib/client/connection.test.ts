@@ -265,6 +265,15 @@ test("a header value cannot inject another header, and is sent as UTF-8 like the
   expect(peer.received()).toEndWith("Content-Length: 2\r\nIf-Match: €X: y\r\n\r\nü");
 });
 
+test("a connection that opens and then stalls is not blamed on a machine that is off", async () => {
+  const server = createTcpServer((socket) => socket.on("error", () => undefined));
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const address = { host: "127.0.0.1", port: (server.address() as AddressInfo).port };
+  const opened = await openNodeConnection({ address, timeoutMs: 1_000 });
+  server.close();
+  expect(opened).toMatchObject({ error: { code: "unreachable", hint: expect.stringContaining("MTU") } });
+});
+
 describe("the limit for the TCP handshake", () => {
   testNeeding(["network namespaces"], "ends the wait for a machine that is off", async () => {
     const lan = await createTestLan();

@@ -14,7 +14,13 @@ import { fingerprintOfDer } from "../pki/fingerprint.ts";
 import { LOCKED_NODE_CERTIFICATE_NAME } from "../pki/unlock-identity.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../core/node-address.ts";
 import { correctConnectError } from "./connect-error.ts";
-import { type NodeHttpRequest, type NodeHttpResponse, describeFailure, runCall } from "./exchange.ts";
+import {
+  type NodeHttpRequest,
+  type NodeHttpResponse,
+  describeFailure,
+  STALLED_CONNECTION_HINT,
+  runCall,
+} from "./exchange.ts";
 import { PROBE_TIMEOUT_MS, SILENCE_LIMIT_MS, waitUntilNodeIsGone } from "./liveness.ts";
 
 export type { NodeHttpRequest, NodeHttpResponse };
@@ -91,16 +97,22 @@ export async function openNodeConnection(options: NodeConnectOptions): Promise<R
   const onError = (error: Error): void =>
     void correctConnectError(error, address).then((cause) => give(err(describeFailure(cause, where))));
   const interrupt = (): void => give(fail("interrupted", "interrupted"));
+  let isConnected = false;
   const expire = (): void =>
     give(
       fail("unreachable", `${where} did not respond`, {
-        hint: "check that the node is powered on and that the address is correct",
+        hint: isConnected
+          ? `it accepted the connection, but the TLS handshake timed out; ${STALLED_CONNECTION_HINT}`
+          : "check that the node is powered on and that the address is correct",
       }),
     );
   const timer = setTimeout(expire, options.timeoutMs);
   const tcpTimeoutMs = isIP(address.host) === 0 ? undefined : options.tcpTimeoutMs;
   const tcpTimer = tcpTimeoutMs === undefined ? undefined : setTimeout(expire, tcpTimeoutMs);
-  socket.once("connect", () => clearTimeout(tcpTimer));
+  socket.once("connect", () => {
+    isConnected = true;
+    clearTimeout(tcpTimer);
+  });
   options.signal?.addEventListener("abort", interrupt);
   // A late error on an abandoned socket must not crash the program.
   socket.on("error", () => undefined);

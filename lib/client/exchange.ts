@@ -26,6 +26,10 @@ export interface NodeHttpResponse {
   readonly body: string;
 }
 
+/** A path that silently drops large packets lets a connection open, and then stalls it. */
+export const STALLED_CONNECTION_HINT =
+  "the node may be overloaded or restarting; if this lasts, check the MTU, because the network may drop large packets";
+
 const maxHeadBytes = 64 * 1024;
 const maxBodyBytes = 64 * 1024 * 1024;
 /** The maximum line length in a stream. The journal truncates its messages well below this. */
@@ -46,7 +50,10 @@ export function runCall(
   };
   const interrupt = (): void => give(fail("interrupted", "interrupted"));
   const idleMessage = `${where} timed out: no data received for ${Math.round(call.idleTimeoutMs / 1000)} s`;
-  const timer = setTimeout(() => give(fail("unreachable", idleMessage)), call.idleTimeoutMs);
+  const timer = setTimeout(
+    () => give(fail("unreachable", idleMessage, { hint: STALLED_CONNECTION_HINT })),
+    call.idleTimeoutMs,
+  );
   const closedWithoutResponse = connectionLost(where, "the connection closed without a response");
   signal?.addEventListener("abort", interrupt);
   if (signal?.aborted === true) interrupt();

@@ -72,7 +72,7 @@ test("fails without an exception and without the value if a header is invalid", 
 test("refuses an untrusted certificate unless the content is pinned", async () => {
   const { trust: _trust, ...bare } = { url: `${https}/a`, timeoutMs: 60_000, maxBytes: 10_000, trust: undefined };
   const refused = await realHttp(bare);
-  expect(!refused.ok && refused.error.code).toBe("tls");
+  expect(refused).toMatchObject({ error: { code: "tls", hint: expect.stringContaining("captive portal") } });
   expect((await realHttp({ ...bare, isPinned: true })).ok).toBe(true);
   // Trust settings apply to one request only and do not affect the next.
   const again = await realHttp(bare);

@@ -205,7 +205,9 @@ function errorByCode(url: URL, thrown: unknown): AppError {
       code,
     )
   ) {
-    return appError("tls", `the certificate of ${where} is not trusted (${code})`);
+    return appError("tls", `the certificate of ${where} is not trusted (${code})`, {
+      hint: "unless the server has a private CA, a captive portal or a proxy may be responding in its place; sign in to the network, or exempt this machine",
+    });
   }
   if (/ENOTFOUND|EAI_AGAIN|DNS/i.test(code)) return appError("dns", `failed to resolve ${url.hostname}`);
   // Bun reports FailedToOpenSocket for a name that does not resolve, and ConnectionRefused for most other failures.

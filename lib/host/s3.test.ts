@@ -45,7 +45,9 @@ test("reports the store's error code, and times out if the store never responds"
   const hanging = startFakeS3Server();
   hanging.fault = "hangs";
   const listed = await bucketOf("shop", { endpoint: hanging.endpoint }).list("", 50);
+  const stored = await bucketOf("shop", { endpoint: hanging.endpoint }).put("a/b", SMALL, 500);
   await hanging.close();
+  expect(stored).toMatchObject({ error: { code: "timeout", hint: expect.stringContaining("mtu") } });
   expect(listed).toMatchObject({ error: { message: expect.stringContaining("timed out") } });
 });
 

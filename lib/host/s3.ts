@@ -165,6 +165,9 @@ async function send(config: BucketConfig, call: S3Request, signal: AbortSignal):
   }
 }
 
+const STALLED_UPLOAD_HINT =
+  "if the server is up and the line is fast enough, the network may drop large packets; set a lower mtu in links";
+
 async function sendOnce(
   config: BucketConfig,
   call: S3Request,
@@ -191,7 +194,12 @@ async function sendOnce(
     return response.ok ? ok(response) : err(await readFailedResponse(config, url, response));
   } catch (thrown) {
     if (thrown instanceof StreamError) return err({ error: thrown.error, isTemporary: false });
-    return err({ error: requestError(config, thrown, proxy), isTemporary: isTemporaryException(thrown) });
+    const error = requestError(config, thrown, proxy);
+    const isStalledUpload = error.code === "timeout" && call.body !== undefined;
+    return err({
+      error: isStalledUpload ? { ...error, hint: STALLED_UPLOAD_HINT } : error,
+      isTemporary: isTemporaryException(thrown),
+    });
   }
 }
 
