@@ -236,6 +236,8 @@ export interface ApplyAnswer {
   };
   /** For a controller's move `withCluster`, the host at which the workers reach the cluster afterward. */
   readonly apiHost?: string;
+  /** The address of a DHCP lease that was added at the console, if the node loses it with this change. */
+  readonly endingLease?: string;
   /** For `grow` requests, the new endpoint. Absent if the node already uses it. */
   readonly grow?: { readonly endpoint: string };
   /** For `tunnel` requests, the changed interfaces. Absent if there are none. */

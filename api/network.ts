@@ -6,6 +6,8 @@ export interface NetworkInterface {
   readonly kind: string;
   readonly mac: string;
   readonly hasCarrier: boolean;
+  /** How often the interface has lost its carrier since the boot. */
+  readonly carrierLosses?: number;
   /** The global addresses with their prefix length. A dynamic one comes from DHCP or a router advertisement. */
   readonly addresses: readonly { readonly address: string; readonly isDynamic: boolean }[];
   /** The routers of the interface's default routes. */
@@ -14,6 +16,8 @@ export interface NetworkInterface {
   readonly dnsServers?: readonly string[];
   /** Set if the document's `links` configure the interface, so that the console cannot give it an address. */
   readonly isInDocument?: true;
+  /** Whether the console can add a DHCP lease beside the document's static address, or has added one. */
+  readonly consoleLease?: "possible" | "added";
 }
 
 export interface NetworkCheck {
@@ -60,4 +64,15 @@ export interface KeptAddress {
 export interface ReleaseAddressAnswer {
   /** False if the node kept no address. */
   readonly released: boolean;
+}
+
+export interface ConsoleLeaseBody {
+  readonly interface: string;
+}
+
+export interface ConsoleLeaseAnswer {
+  /** The leased address. Absent if no DHCP server has responded yet. */
+  readonly address?: string;
+  /** Why cctl may not reach the node at that address. */
+  readonly warnings: readonly string[];
 }

@@ -16,7 +16,14 @@ import type { HardwareReport } from "./hardware.ts";
 import type { ImagesAnswer, OfferImagesBody, PushAnswer } from "./images.ts";
 import type * as kubeconfigs from "./kubeconfigs.ts";
 import type { MediaProofAnswer, MediaProofBody } from "./media.ts";
-import type { NetworkAnswer, StaticAddressAnswer, StaticAddressBody, ReleaseAddressAnswer } from "./network.ts";
+import type {
+  ConsoleLeaseAnswer,
+  ConsoleLeaseBody,
+  NetworkAnswer,
+  ReleaseAddressAnswer,
+  StaticAddressAnswer,
+  StaticAddressBody,
+} from "./network.ts";
 import type { DeleteDataBody, FreedSpaceAnswer, SpaceUsageAnswer } from "./space.ts";
 import type {
   PrepareRestoreAnswer,
@@ -78,6 +85,8 @@ export interface ApiRoutes {
   getNetwork: { route: "GET /v1/network"; 200: NetworkAnswer };
   setConsoleAddress: { route: "PUT /v1/network/address"; body: StaticAddressBody; 200: StaticAddressAnswer };
   removeConsoleAddress: { route: "DELETE /v1/network/address"; 200: StaticAddressAnswer };
+  addConsoleLease: { route: "PUT /v1/network/lease"; body: ConsoleLeaseBody; 200: ConsoleLeaseAnswer };
+  removeConsoleLease: { route: "DELETE /v1/network/lease"; 200: ConsoleLeaseAnswer };
   openApiPort: { route: "POST /v1/firewall/open-api-port"; 200: wire.OpenApiPortAnswer };
 
   getConfig: { route: "GET /v1/config"; 200: wire.ConfigAnswer };

@@ -104,6 +104,8 @@ export interface ApplyPlan {
   readonly kubernetesNode?: KubernetesNodePlan;
   /** What k0s deletes from each stack that loses objects. */
   readonly prunes?: readonly PrunedStack[];
+  /** The address of the console's DHCP lease, if the node loses it. */
+  readonly endingLease?: string;
   /** The charts that Helm must install or upgrade. */
   readonly charts: readonly string[];
   /** The k0s services to restart, without the .service suffix. */

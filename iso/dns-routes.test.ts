@@ -3,7 +3,7 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { renderDnsFiles, RESOLVED_CONFIG_FILE } from "../render/network.ts";
+import { CONSOLE_LEASE_FILE, renderDnsFiles, RESOLVED_CONFIG_FILE } from "../render/network.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -19,8 +19,7 @@ writeFileSync(join(directory, "networkctl"), `#!/bin/sh\necho '${LINKS}'\n`, { m
 writeFileSync(join(directory, "resolvectl"), '#!/bin/sh\necho "$@"\n[ "$2" != "$FAILING_LINK" ]\n', { mode: 0o755 });
 
 /** Returns a function that sets a node's `dns`, runs the script, and returns its exit code and resolvectl calls. */
-function createNode() {
-  const root = mkdtempSync(join(directory, "root-"));
+function createNode(root = mkdtempSync(join(directory, "root-"))) {
   const config = join(root, RESOLVED_CONFIG_FILE);
   for (const path of [dirname(config), join(root, "run")]) mkdirSync(path, { recursive: true });
   return (servers: string[], failingLink = "", useDhcpDomains = true) => {
@@ -51,6 +50,15 @@ test("the links have no search domains while dns.useDhcpDomains is false, and ge
   expect(run(servers, "", false)).toEqual([0, revert + both]);
   expect(run(servers, "", false)).toEqual([0, both]);
   expect(run(servers)).toEqual([0, `${revert}default-route 4 no\ndefault-route 12 no\n`]);
+});
+
+test("the links' servers stay while the console has added a lease", () => {
+  const root = mkdtempSync(join(directory, "root-"));
+  const run = createNode(root);
+  run(["192.0.2.53"]);
+  mkdirSync(dirname(join(root, CONSOLE_LEASE_FILE)));
+  writeFileSync(join(root, CONSOLE_LEASE_FILE), "");
+  expect(run(["192.0.2.53"])).toEqual([0, "revert 4\nrevert 12\n"]);
 });
 
 test("a failure on one link does not stop the others, and the next run tries again", () => {

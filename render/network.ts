@@ -20,6 +20,8 @@ export const NETWORKD_FILE_PREFIX = "40-corium-";
 /** The files for an address that was set at the console. They yield to the document's, and beat a seed's (60-). */
 export const CONSOLE_LINK_FILE_PREFIX = "55-corium-console-";
 export const CONSOLE_INTERFACE_FILE = `${NETWORKD_DIRECTORY}/${CONSOLE_LINK_FILE_PREFIX}interface.network`;
+/** The file for a DHCP lease that was added at the console. It takes the place of one of the document's files. */
+export const CONSOLE_LEASE_FILE = `${NETWORKD_DIRECTORY}/30-corium-console-lease.network`;
 /** The console's VLAN is named like `console.7`. */
 export const CONSOLE_VLAN_PREFIX = "console.";
 /**

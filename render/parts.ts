@@ -37,6 +37,7 @@ import {
 } from "./host-files.ts";
 import { renderHostnameFiles } from "./hostname.ts";
 import {
+  CONSOLE_LEASE_FILE,
   NETWORKD_FILE_PREFIX,
   NETWORKD_DIRECTORY,
   renderDnsFiles,
@@ -111,7 +112,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     ...PART_DEFAULTS,
     name: "links",
     render: ({ document }) => renderNetworkdFiles(document),
-    places: [`${NETWORKD_DIRECTORY}/${NETWORKD_FILE_PREFIX}*`],
+    places: [`${NETWORKD_DIRECTORY}/${NETWORKD_FILE_PREFIX}*`, CONSOLE_LEASE_FILE],
     notice: "links",
     canDisconnectNode: true,
     isRerendered: false,

@@ -4,7 +4,11 @@ import type { NetworkAnswer, NetworkInterface, StaticAddressBody } from "../netw
 export const formatList = (items: readonly string[] | undefined): string =>
   items === undefined ? "unknown" : items.join(", ") || "none";
 
-export const describeCarrier = ({ hasCarrier }: NetworkInterface): string => (hasCarrier ? "carrier" : "no carrier");
+/** Many drivers drop the carrier once or twice while they start. */
+const MAX_NORMAL_CARRIER_LOSSES = 2;
+
+export const describeCarrier = ({ hasCarrier, carrierLosses = 0 }: NetworkInterface): string =>
+  `${hasCarrier ? "carrier" : "no carrier"}${carrierLosses > MAX_NORMAL_CARRIER_LOSSES ? ` (lost ${carrierLosses} times since the boot)` : ""}`;
 
 export const describeInterface = (link: NetworkInterface): string =>
   `${link.name}: ${describeCarrier(link)}, MAC ${link.mac}`;

@@ -26,6 +26,7 @@ import { checkVolumesChange } from "../volumes.ts";
 import { prepareMove } from "../move/prepare.ts";
 import { PLAIN_MODE, type PreparedMode } from "../mode.ts";
 import { ADDRESS_MOVE_REFUSED_CODE } from "../move/plan.ts";
+import { addLeaseRemovalToPlan } from "../console-lease.ts";
 import { planApplyFromNodeState, addHandEditsToPlan, addNextRunsToPlan } from "../plan-live.ts";
 import { runApplyOperation, runNodeUpdateOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
@@ -137,7 +138,9 @@ async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Prom
   };
   const prunePlan = await addPruningToPlan(host, basePlan, pruning);
   if ("kind" in prunePlan) return prunePlan;
-  const filesPlan = await addHandEditsToPlan(node, await addNextRunsToPlan(node, prunePlan, proposal), request);
+  const leasePlan = await addLeaseRemovalToPlan(host, prunePlan, proposal);
+  if (!leasePlan.ok) return refusalFromError(503, leasePlan.error);
+  const filesPlan = await addHandEditsToPlan(node, await addNextRunsToPlan(node, leasePlan.value, proposal), request);
   const plan = await addKubernetesNodeToPlan(node, filesPlan, { ...request, hostname: baseline.hostname });
   const warnings = [
     ...secrets.value.warnings,
@@ -308,5 +311,6 @@ const buildApplyResponse = (plan: ApplyPlan, proposal: Document, findings: reado
   files: plan.files.map(({ path, diff }) => ({ path, diff })),
   consequences: [...plan.consequences, ...plan.undo],
   warnings: [...findings, ...plan.warnings],
+  ...(plan.endingLease === undefined ? {} : { endingLease: plan.endingLease }),
   ...(plan.kubernetesNode === undefined ? {} : { kubernetesNode: plan.kubernetesNode }),
 });

@@ -3,8 +3,9 @@ import type { ApplyAnswer } from "../../api/config.ts";
 import { isSameIpAddress, parseIp } from "../../config/ip.ts";
 import type { NodeApiEndpoint } from "../../lib/core/node-address.ts";
 
-export const isOldAddress = ({ host }: NodeApiEndpoint, { move }: ApplyAnswer): boolean =>
-  move?.from !== undefined && parseIp(host) !== undefined && isSameIpAddress(host, move.from);
+export const isOldAddress = ({ host }: NodeApiEndpoint, { move, endingLease }: ApplyAnswer): boolean =>
+  parseIp(host) !== undefined &&
+  [move?.from, endingLease].some((old) => old !== undefined && isSameIpAddress(host, old));
 
 /**
  * Returns where the node is reached after the move. A DNS name, a forwarded port or another interface's address is

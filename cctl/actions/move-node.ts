@@ -100,7 +100,9 @@ async function executeMove(context: CctlContext, request: NodeMove): Promise<Res
   const abandon = new AbortController();
   const sender = await clientAt(context, target, AbortSignal.any([context.io.signal, abandon.signal]));
   if (!sender.ok) return sender;
-  const there = await clientAt(context, { ...target, address: place });
+  // The pin gives the client its label, and an error must name the address that was tried.
+  const pinned = target.pinned && { ...target.pinned, address: formatNodeAddress(place) };
+  const there = await clientAt(context, { ...target, address: place, ...(pinned && { pinned }) });
   if (!there.ok) return there;
   const before = await listOperations(here.value);
   if (!before.ok) return before;

@@ -1,12 +1,13 @@
 /**
- * Renders the address that was set at the console as networkd files. Like a seed's, they belong to the machine and not
- * to the document, so no apply, upgrade or drift check touches them.
+ * Renders the address or the DHCP lease that was set at the console as networkd files. Like a seed's, they belong to the
+ * machine and not to the document, so no upgrade or drift check touches them.
  */
 import type { StaticAddressBody } from "../../api/network.ts";
 import { getIpFamily } from "../../config/ip.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import {
   CONSOLE_INTERFACE_FILE,
+  CONSOLE_LEASE_FILE,
   CONSOLE_LINK_FILE_PREFIX,
   CONSOLE_VLAN_PREFIX,
   NETWORKD_DIRECTORY,
@@ -42,4 +43,27 @@ export function renderConsoleLinkFiles(
     ...file,
     path: at === all.length - 1 ? CONSOLE_INTERFACE_FILE : `${PATH_PREFIX}vlan${vlan}.${file.path.split(".").at(-1)}`,
   }));
+}
+
+/**
+ * The lease's route beats the document's gateway. `Domains=~.` sends every query to the lease's DNS servers as well as to
+ * the document's. The client identifier is that of `dhcp4`, so a document that changes to DHCP keeps the address.
+ */
+const LEASE_SECTIONS = `
+[Network]
+Domains=~.
+
+[DHCPv4]
+ClientIdentifier=mac
+UseHostname=no
+RouteMetric=1
+`;
+
+/** Renders a copy of the document's file for a link that also requests a lease. networkd uses only one file for a link. */
+export function renderConsoleLeaseFile(documentFile: string): RenderedFile {
+  const copy = documentFile
+    .replace(/^#.*/, "# Written by corium for the DHCP lease that was added at the console.")
+    .replace(/^DHCP=no$/m, "DHCP=ipv4")
+    .replace(/^DHCP=ipv6$/m, "DHCP=yes");
+  return { path: CONSOLE_LEASE_FILE, mode: 0o644, content: `${copy}${LEASE_SECTIONS}` };
 }

@@ -18,6 +18,7 @@ import {
 } from "./parse.ts";
 import {
   CONSOLE_INTERFACE_FILE,
+  CONSOLE_LEASE_FILE,
   RESOLVED_CONFIG_FILE,
   NETWORKD_FILE_PREFIX,
   NETWORKD_DIRECTORY,
@@ -37,7 +38,7 @@ export const networkLinkChangeHooks: FileChangeHooks = {
    */
   async before(files, { host, warn }) {
     const hasMtu = (text = ""): boolean => parseDesiredLinkState(text).hasMtu;
-    const dropped = files.filter(({ old, next }) => hasMtu(old) && !hasMtu(next));
+    const dropped = files.filter(({ path, old, next }) => path !== CONSOLE_LEASE_FILE && hasMtu(old) && !hasMtu(next));
     if (dropped.length === 0) return ok(undefined);
     const network = await readNetwork(host);
     if (!network.ok) return network;
@@ -62,6 +63,11 @@ export const networkLinkChangeHooks: FileChangeHooks = {
     const reloaded = deleted.ok ? await runCommand(host, ["systemctl", "reload", NETWORKD]) : deleted;
     if (!reloaded.ok) return reloaded;
     await host.clock.sleep(SETTLE_MS);
+    if (files.some(({ path }) => path === CONSOLE_LEASE_FILE)) {
+      // This unit decides whether pods get the lease's DNS servers.
+      const started = await runCommand(host, ["systemctl", "restart", "--no-block", "corium-dns-routes.service"]);
+      if (!started.ok) warn(started.error.message);
+    }
     // Delete again, because networkd may have been creating one of these devices until the reload.
     const removedFiles = files.filter(({ next }) => next === undefined);
     const cleared = await deleteDevices(host, removedFiles);

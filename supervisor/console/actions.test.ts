@@ -71,7 +71,7 @@ async function press(key: string, typed: readonly string[], view = guardedView, 
 
 test("an unknown key lists the keys, but an echo of that list gets no reply", async () => {
   const { output } = await press("help", []);
-  expect(output).toContain("  e  set or remove a static address");
+  expect(output).toContain("  e  set a static address, or add a DHCP lease");
   for (const line of output.split("\r\n")) expect((await press(line.trim(), [])).output).toBe("");
 });
 

@@ -73,7 +73,7 @@ const ACTIONS: ReadonlyMap<string, ConsoleAction> = new Map(
           signal,
         }),
     },
-    e: { help: "set or remove a static address", run: apiDialogue(startAddressDialogue) },
+    e: { help: "set a static address, or add a DHCP lease", run: apiDialogue(startAddressDialogue) },
     f: { help: "open the API port in the firewall", run: apiDialogue(startOpenApiPortDialogue) },
     i: {
       help: "install Corium on a disk",

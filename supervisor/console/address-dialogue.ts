@@ -1,12 +1,13 @@
-/** The dialogue for `e`, which gives one network interface a static address, or removes that address. */
+/** The dialogue for `e`, which sets or removes a static address, or a DHCP lease beside the document's address. */
 import type { NetworkInterface, StaticAddressBody } from "../../api/network.ts";
-import { describeInterface, describeStaticAddress } from "../../api/messages/network.ts";
+import { describeAddresses, describeInterface, describeStaticAddress } from "../../api/messages/network.ts";
 import { formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import {
   findAddressProblem,
   findDnsProblem,
   findGatewayProblem,
   findVlanProblem,
+  normalizeAddress,
 } from "../../provision/console-address/lint.ts";
 import { interfaceInDocumentError } from "../../provision/console-address/errors.ts";
 import {
@@ -21,18 +22,23 @@ import {
 } from "./dialogue.ts";
 import { type ApiDialogue, callApi, queryApi } from "./request.ts";
 
+const LEASE_PATH = "/v1/network/lease";
 const HOW_TO_CHECK = "press n on the status screen to check the network";
+const KEYBOARD_HINT = "the keyboard has the US layout; the number pad's / and - work on every keyboard";
 const IN_SERVICE_WARNING = "warning: this node is in service; k0s may stop working if its address changes";
 
 export function* startAddressDialogue(name: string, isInService: boolean): ApiDialogue {
   const network = yield* queryApi({ method: "GET", path: "/v1/network" }, "reading the network interfaces");
-  const nics = network.interfaces.filter(({ kind }) => kind === "physical");
+  const nics = network.interfaces.filter(({ kind, consoleLease }) => kind === "physical" || consoleLease !== undefined);
   const nic = yield* chooseOne(
     nics,
     "no network interface found",
-    promptForNumber("which interface gets the static address?", nics, describeInterface),
+    promptForNumber("which interface gets the address?", nics, describeInterface),
   );
-  const body = yield* nic.isInDocument === true ? promptForRemoval(nic) : promptForSettings(nic);
+  if (nic.consoleLease === "added") return yield* removeLease(name, nic);
+  if (nic.isInDocument === true && (yield* promptForDocumentInterface(nic)) === "dhcp")
+    return yield* addLease(name, nic);
+  const body = nic.isInDocument === true ? undefined : yield* promptForSettings(nic);
   const effect =
     body === undefined
       ? ["this will remove the address that was set here, and links kept by a reset"]
@@ -52,21 +58,52 @@ export function* startAddressDialogue(name: string, isInService: boolean): ApiDi
 }
 
 /** An address that was set before the document took the interface over would return without that link. */
-function* promptForRemoval({ name }: NetworkInterface): Dialogue<never, undefined> {
-  const refusal = formatErrorOnOneLine(interfaceInDocumentError(name));
-  const label = "type dhcp to remove an address that was set here before";
-  yield* promptForField(label, (text) => (text === "dhcp" ? undefined : refusal), refusal);
-  return undefined;
+function* promptForDocumentInterface({ name, consoleLease }: NetworkInterface): Dialogue<never, string> {
+  const removal = "type remove to remove an address that was set here before";
+  if (consoleLease === undefined) {
+    const refusal = formatErrorOnOneLine(interfaceInDocumentError(name));
+    return yield* promptForField(removal, (text) => (text === "remove" ? undefined : refusal), refusal);
+  }
+  const head = [`the node's document gives ${name} a static address`, removal];
+  const findProblem: FieldCheck = (text) => (text === "dhcp" || text === "remove" ? undefined : head.join("; "));
+  return yield* promptForField("if the router was replaced, type dhcp to add a DHCP lease", findProblem, ...head);
+}
+
+function* addLease(name: string, nic: NetworkInterface): ApiDialogue {
+  yield* confirm(
+    name,
+    `this will add a DHCP lease on ${nic.name}, and use its gateway and DNS servers`,
+    "k0s keeps its address; the lease stays until a document changes links",
+  );
+  const added = yield* callApi({ method: "PUT", path: LEASE_PATH, body: { interface: nic.name } });
+  if (!added.ok) return describeFailedChange(added, HOW_TO_CHECK);
+  const { address, warnings } = added.json;
+  return [
+    address === undefined
+      ? HOW_TO_CHECK
+      : `the node has the lease ${address}; on your computer, run: cctl trust ${address}`,
+    ...warnings.map((text) => `warning: ${text}`),
+    "then change links in the document: see docs/guides/router-replaced.md",
+  ];
+}
+
+function* removeLease(name: string, nic: NetworkInterface): ApiDialogue {
+  const state = `${nic.name} has a DHCP lease from the console; its addresses are ${describeAddresses(nic)}`;
+  yield* promptForField("type remove to remove the lease", (text) => (text === "remove" ? undefined : state), state);
+  yield* confirm(name, "this will remove the DHCP lease, and return to the document's gateway and DNS servers");
+  const removed = yield* callApi({ method: "DELETE", path: LEASE_PATH });
+  return removed.ok ? ["the lease is removed", HOW_TO_CHECK] : describeFailedChange(removed, HOW_TO_CHECK);
 }
 
 /** Returns undefined if the operator wants no static address. */
 function* promptForSettings(nic: NetworkInterface): Dialogue<never, StaticAddressBody | undefined> {
-  const address = yield* promptForField(
+  const typed = yield* promptForField(
     "address, such as 192.0.2.10/24, or dhcp to remove it",
-    (text) => (text === "dhcp" ? undefined : findAddressProblem(text)),
+    (text) => (text === "dhcp" ? undefined : findAddressProblem(normalizeAddress(text))),
     describeInterface(nic),
   );
-  if (address === "dhcp") return undefined;
+  if (typed === "dhcp") return undefined;
+  const address = normalizeAddress(typed);
   const gateway = yield* promptForOptionalField("gateway", (text) => findGatewayProblem(text, address));
   const dns = yield* promptForOptionalField("DNS servers", (text) => findDnsProblem(splitList(text)));
   const vlan = yield* promptForOptionalField("VLAN ID", findVlanProblem);
@@ -88,15 +125,18 @@ function* promptForField(label: string, findProblem: FieldCheck, ...head: Lines)
     if (text === "") continue;
     const problem = findProblem(text);
     if (problem === undefined) return text;
-    above = [problem];
+    // These characters are what other layouts produce with their keys for the slash, the dash, the colon and the digits.
+    above = /[^a-z\d.:/, ]|^\/$/.test(text) ? [problem, KEYBOARD_HINT] : [problem];
   }
 }
 
 function* promptForOptionalField(label: string, findProblem: FieldCheck): Dialogue<never, string | undefined> {
   const reply = yield* promptForField(`${label}, or - for none`, (text) =>
-    text === "-" ? undefined : findProblem(text),
+    isNone(text) ? undefined : findProblem(text),
   );
-  return reply === "-" ? undefined : reply;
+  return isNone(reply) ? undefined : reply;
 }
+
+const isNone = (text: string): boolean => text === "-" || text === "none";
 
 const splitList = (text: string): string[] => text.match(/[^ ,]+/g) ?? [text];

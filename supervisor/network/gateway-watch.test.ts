@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { CONSOLE_LEASE_FILE } from "../../render/network.ts";
 import { createNodeOnLan, type FakeRoute, LAN_MACS } from "../../test/support/fake-lan.ts";
 
 const SILENT = ["the gateway 192.0.2.1 no longer responds on eno1"];
@@ -115,4 +116,31 @@ test("reads the links again when the routes change, but not for a pod's route", 
   expect(await countReads("")).toBe(1);
   expect(await countReads(route)).toBe(2);
   expect(await countReads(`${route}cali1\t0500F40A\t00000000\t0005\t0\t0\t0\tFFFFFFFF\t0\t0\t0\n`)).toBe(2);
+});
+
+const STATIC_NODE = "role: single\nlinks: [{match: eno1, addresses: [192.0.2.50/24], gateway: 192.0.2.1}]\n";
+
+test.each([
+  [STATIC_NODE, true],
+  ["role: single\n", false],
+])(
+  "the fix leads to the guide, and to the console's lease only for a static gateway (%#)",
+  async (text, offersLease) => {
+    const { lan, startDaemon, pollFor, listEvents } = createNodeOnLan(text);
+    const { gateway } = startDaemon();
+    await pollFor(gateway, 0);
+    lan.respond = () => [];
+    await pollFor(gateway, 60);
+    expect(listEvents().join()).toContain("docs/guides/router-replaced.md");
+    expect(listEvents().join().includes("press e")).toBe(offersLease);
+  },
+);
+
+test("reports the console's lease for as long as it exists", async () => {
+  const { host, startDaemon, pollFor } = createNodeOnLan(STATIC_NODE);
+  const { gateway } = startDaemon();
+  host.put(CONSOLE_LEASE_FILE, "[Match]\nName=eno1\n");
+  expect(await pollFor(gateway, 0)).toEqual(["the node waits for the DHCP lease that was added at the console"]);
+  await host.files.remove(CONSOLE_LEASE_FILE);
+  expect(await pollFor(gateway, 0)).toEqual([]);
 });

@@ -1,10 +1,13 @@
 /**
  * Reports a gateway that has stopped responding to ARP or neighbour discovery. A gateway that has never responded is no
- * fault, because an isolated site may name one only to have a default route.
+ * fault, because an isolated site may name one only to have a default route. It also reports the console's DHCP lease,
+ * whose gateway hides the document's.
  */
 import type { HealthProblem } from "../../api/checks/model.ts";
 import { joinProblems } from "../../api/checks/report.ts";
 import { probeAddressOwners } from "../../k0s/vip/probe.ts";
+import { type ConsoleLease, findLeasedAddress, readConsoleLease } from "../../provision/console-address/lease.ts";
+import { findLinkById } from "../../provision/network/parse.ts";
 import { type CheckWatcher, createCheckWatcher } from "../node/check-watch.ts";
 import { createWatcherStateStore } from "../node/watch-loop.ts";
 import type { SiteWatchDependencies } from "./cached-network.ts";
@@ -66,7 +69,17 @@ export function createGatewayWatcher(watch: GatewayWatchDependencies): CheckWatc
     if (node === undefined) return [];
     // The cached links and routes may be outdated, so a silent gateway is probed again with fresh ones.
     const silent = (await findSilent(node, true))?.length === 0 ? [] : await findSilent(node, false);
-    return silent && joinProblems(silent.map(toProblem));
+    const lease = await readConsoleLease(host);
+    if (silent === undefined || !lease.ok) return undefined;
+    const problems = joinProblems(silent.map((gateway) => toProblem(gateway, node)));
+    return lease.value === undefined ? problems : [...problems, await describeLease(lease.value)];
+  }
+
+  async function describeLease({ linkId }: ConsoleLease): Promise<HealthProblem> {
+    const network = await readNetwork({ mayReuse: true });
+    const address = network && findLeasedAddress(findLinkById(network, linkId));
+    const state = address === undefined ? "waits for the DHCP lease" : `uses the temporary DHCP lease ${address}`;
+    return { code: "console-lease", cause: `the node ${state} that was added at the console` };
   }
 
   return createCheckWatcher(watch, {
@@ -81,8 +94,14 @@ export function createGatewayWatcher(watch: GatewayWatchDependencies): CheckWatc
   });
 }
 
-const toProblem = ({ address, device }: Gateway): HealthProblem => ({
+const STATIC_GATEWAY_FIX =
+  "check the router; if it was replaced, press e at the console to add a DHCP lease, and see docs/guides/router-replaced.md";
+
+const toProblem = ({ address, device }: Gateway, { document }: WatchedNode): HealthProblem => ({
   code: "gateway-silent",
   subject: address,
   cause: `the gateway ${address} no longer responds on ${device}`,
+  ...(document.links?.some(({ addresses, gateway }) => addresses.length > 0 && gateway.includes(address)) === true && {
+    fix: STATIC_GATEWAY_FIX,
+  }),
 });

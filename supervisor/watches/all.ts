@@ -15,6 +15,7 @@ import { createDnsWatcher } from "../network/dns-watch.ts";
 import { createCachedNetworkReader } from "../network/cached-network.ts";
 import { createAddressConflictWatcher } from "../network/conflict-watch.ts";
 import { createControllerReachabilityWatcher } from "../network/controller-watch.ts";
+import { createLinkFlapWatcher } from "../network/flap-watch.ts";
 import { createGatewayWatcher } from "../network/gateway-watch.ts";
 import { createLeaseFollower } from "../network/follow-lease-watch.ts";
 import { createLeaseWatcher } from "../network/lease-watch.ts";
@@ -139,6 +140,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     gateway: createGatewayWatcher({ ...ports("gateway.json"), ...site, provenPath: `${paths.stateDir}/gateways.json` }),
     lease: createLeaseWatcher({ ...ports("lease.json"), ...site, paths }),
     addressConflict: createAddressConflictWatcher({ ...ports("address-conflict.json"), ...site }),
+    linkFlaps: createLinkFlapWatcher({ ...ports("link-flaps.json"), ...site }),
     controllerReach: createControllerReachabilityWatcher({
       ...ports("controller-reach.json"),
       isWorker: () => connectedDocument()?.role === "worker",

@@ -2,9 +2,9 @@
 /**
  * Nodes boot before their DHCP server, as after a blackout, and become healthy at the right address by themselves. DHCP
  * starts when a node's console shows that it is ready for it. CORIUM_DHCP_DELAY=SECONDS delays it further, and adds the
- * nodes without a tunnel. The second case continues from the first.
+ * nodes without a tunnel. The second case continues from the first. The third gives a static node a lease at its console.
  */
-import { afterAll, expect } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import {
@@ -17,6 +17,7 @@ import {
 import { createContainerTestLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { createTestSequence } from "../support/sequence.ts";
+import { expectStaticNodeFollowsNewRouter } from "./late-dhcp/console-lease.ts";
 import { eventually } from "./harness/eventually.ts";
 
 const DELAY_MS = Number(process.env["CORIUM_DHCP_DELAY"] ?? 0) * 1000;
@@ -30,7 +31,7 @@ const MEMBERS = (
   ] as const
 ).filter(({ hasTunnel }) => hasTunnel || DELAY_MS > 0);
 
-const lab = await createContainerTestLab();
+const lab = await createContainerTestLab({ hasOwnDns: true });
 const { operator } = lab;
 afterAll(() => lab.close(), FIRST_BOOT_TIMEOUT_MS);
 const machines = MEMBERS.map((member) => ({ member, node: lab.create(member.name, member.number, member) }));
@@ -103,3 +104,9 @@ step("a boot after a power loss waits for DHCP, and keeps the address", async ()
     }),
   );
 });
+
+test(
+  "a node with a static address gets a lease at its console, and moves to the new router's subnet",
+  () => expectStaticNodeFollowsNewRouter(lab),
+  2 * FIRST_BOOT_TIMEOUT_MS,
+);

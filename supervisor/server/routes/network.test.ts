@@ -1,6 +1,8 @@
 import { expect, test } from "bun:test";
 import { formatNetworkLines } from "../../../api/messages/network.ts";
 import type { NetworkAnswer } from "../../../api/network.ts";
+import { parseDocument } from "../../../config/load.ts";
+import { renderNetworkdFiles } from "../../../render/network.ts";
 import { beginOperation } from "../../../state/runner.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeNetwork } from "../../../test/support/fake-network.ts";
@@ -20,7 +22,25 @@ async function createNode() {
     api.call("PUT", "/v1/network/address", { as, json });
   const check = async (as = operatorCaller("readonly")) =>
     formatNetworkLines(JSON.parse((await api.call("GET", "/v1/network?check=true", { as })).text) as NetworkAnswer);
-  return { ...api, network: fakeNetwork(api.fake), set, check };
+  const addLease = (name = "eno1", as = localAdminIdentity("console")) =>
+    api.call("PUT", "/v1/network/lease", { as, json: { interface: name } });
+  return { ...api, network: fakeNetwork(api.fake), set, check, addLease };
+}
+
+async function createStaticNode(fields = "") {
+  const node = await createNode();
+  const text = `role: single\n${fields}\nlinks:
+    - {match: eno1, addresses: [198.51.100.10/24], gateway: 198.51.100.1}
+    - {match: eno2, addresses: [203.0.113.10/24]}\n`;
+  const { document } = parseDocument(text, { nowMs: 0 });
+  if (document === undefined) throw new Error(`invalid document: ${text}`);
+  for (const { path, content } of renderNetworkdFiles(document)) node.fake.put(path, content);
+  node.network.boot();
+  const listOffers = async () =>
+    (JSON.parse((await node.call("GET", "/v1/network")).text) as NetworkAnswer).interfaces.map(
+      (each) => each.consoleLease,
+    );
+  return { ...node, listOffers, finishFirstBoot: () => markBootstrapped(node.state, text) };
 }
 
 test("lists the site's interfaces, then checks the gateway, DNS, the time and the endpoint", async () => {
@@ -107,15 +127,55 @@ test("the first boot after a reset accepts an address, but keeps the links of it
 });
 
 test("a rehearsal keeps its address, and does not contact the original's endpoint", async () => {
-  const { set, state, check } = await createNode();
+  const { set, addLease, state, check } = await createNode();
   markBootstrapped(state, "role: controller\ncluster: {endpoint: k8s.example.net}\n");
   state.meta.set("restored", JSON.stringify({ rehearsal: { of: {} } }));
   expect((await check()).at(-1)).toStartWith("check endpoint: skipped");
   expect((await set()).json).toMatchObject({ reason: "rehearsal" });
+  expect((await addLease()).json).toMatchObject({ reason: "rehearsal" });
 });
 
 test("the gateway check names the cable if no interface has a carrier", async () => {
   const { network, check } = await createNode();
   network.unplugged = ["eno1", "eno2"];
   expect((await check()).join()).toContain("gateway: failed: no interface has a carrier");
+});
+
+test("shows how often a port has lost its carrier, unless it did so only while it started", async () => {
+  const { fake, check } = await createNode();
+  fake.put("/sys/class/net/eno1/carrier_down_count", "12\n");
+  fake.put("/sys/class/net/eno2/carrier_down_count", "2\n");
+  expect((await check()).join()).toMatch(/eno1: carrier \(lost 12 times since the boot\),.*eno2: carrier,/);
+});
+
+test("only the console adds a lease, after the first boot and on the link with the default route", async () => {
+  const { call, addLease, listOffers, finishFirstBoot, network } = await createStaticNode();
+  expect([(await addLease()).status, await listOffers()]).toEqual([409, [undefined, undefined]]);
+  finishFirstBoot();
+  expect((await addLease("eno1", operatorCaller("admin"))).json).toMatchObject({ reason: "console-only" });
+  expect([(await addLease("eno2")).status, await listOffers()]).toEqual([409, ["possible", undefined]]);
+  expect((await addLease()).json).toEqual({ address: "192.0.2.50", warnings: [] });
+  expect(network.addressesOf("eno1")).toEqual(["198.51.100.10/24", "192.0.2.50/24"]);
+  expect(await listOffers()).toEqual(["added", undefined]);
+  await call("DELETE", "/v1/network/lease", { as: localAdminIdentity("console") });
+  expect(network.addressesOf("eno1")).toEqual(["198.51.100.10/24"]);
+});
+
+test("a lease is saved without a DHCP server, and works once there is one", async () => {
+  const { addLease, finishFirstBoot, network } = await createStaticNode();
+  finishFirstBoot();
+  network.lease = undefined;
+  expect((await addLease()).json).toEqual({ warnings: [expect.stringContaining("no DHCP server")] });
+  network.lease = "192.0.2.50/24";
+  expect(network.addressesOf("eno1")).toContain(network.lease);
+});
+
+test.each([
+  ["api: {enabled: true, listen: [198.51.100.10]}", "api.listen excludes 192.0.2.50"],
+  ["api: {enabled: true, allowFrom: [198.51.100.0/24]}", "api.allowFrom may exclude"],
+  ["firewall: {operators: [198.51.100.0/24]}", "press f"],
+])("warns that %s may keep cctl from the lease", async (fields, warning) => {
+  const { addLease, finishFirstBoot } = await createStaticNode(fields);
+  finishFirstBoot();
+  expect((await addLease()).json).toMatchObject({ warnings: [expect.stringContaining(warning)] });
 });

@@ -1,13 +1,21 @@
-/** Reports the node's network, and sets the static address of the console's key `e`. */
+/** Reports the node's network, and sets the static address or the DHCP lease of the console's key `e`. */
 import { z } from "zod";
+import type { ConsoleLeaseAnswer } from "../../../api/network.ts";
 import { describeStaticAddress } from "../../../api/messages/network.ts";
-import type { AppError } from "../../../lib/core/app-error.ts";
+import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { Host } from "../../../lib/core/ports.ts";
-import type { Result } from "../../../lib/core/result.ts";
+import { ok, type Result } from "../../../lib/core/result.ts";
+import {
+  addConsoleLease,
+  readConsoleLease,
+  readLinksThatAcceptLease,
+  removeConsoleLease,
+} from "../../../provision/console-address/lease.ts";
 import {
   findAddressProblem,
   findDnsProblem,
   findGatewayProblem,
+  listLeaseWarnings,
   findVlanProblem,
 } from "../../../provision/console-address/lint.ts";
 import {
@@ -16,6 +24,7 @@ import {
   removeConsoleAddress,
   setConsoleAddress,
 } from "../../../provision/console-address/set-address.ts";
+import { findLinkById } from "../../../provision/network/parse.ts";
 import { readNetwork } from "../../../provision/network/read.ts";
 import { formatOperationBusyMessage } from "../../../state/model.ts";
 import { describeRequester } from "../../../state/requester.ts";
@@ -88,6 +97,31 @@ export const NETWORK_ROUTES: readonly Route[] = [
     summary: "Remove the static address that was set at the console; only for the node's own console",
     run: (context) => changeAddress(context, "removed the static address", removeConsoleAddress),
   },
+  defineRouteWithBody({
+    id: "addConsoleLease",
+    method: "PUT",
+    path: "/v1/network/lease",
+    role: "admin",
+    summary: "Add a DHCP lease beside the document's static address; only for the node's own console",
+    schema: z.strictObject({ interface: z.string().max(15).meta({ description: "the name of an interface" }) }),
+    limitBytes: MAX_SMALL_BODY_BYTES,
+    run: (context) =>
+      changeFromConsole(context, `added a DHCP lease on ${context.body.interface}`, () =>
+        addLease(context.services, context.body.interface),
+      ),
+  }),
+  {
+    id: "removeConsoleLease",
+    method: "DELETE",
+    path: "/v1/network/lease",
+    role: "admin",
+    summary: "Remove the DHCP lease that was added at the console; only for the node's own console",
+    run: (context) =>
+      changeFromConsole(context, "removed the DHCP lease", async () => {
+        const removed = await removeConsoleLease(context.services.host);
+        return removed.ok ? ok({ warnings: [] }) : removed;
+      }),
+  },
 ];
 
 const checkers = new WeakMap<ApiServices, NetworkChecker>();
@@ -96,12 +130,21 @@ const readAddressOptions = ({ state }: ApiServices): ConsoleAddressOptions => ({
   replacesKeptLinks: state.meta.get("held") !== undefined && state.documents.latest() === undefined,
 });
 
+/** A first boot would take the lease for the document's network, and falls back to DHCP by itself. */
+const acceptsLease = ({ state }: ApiServices): boolean => state.baseline.get() !== undefined;
+
 async function handleGetNetwork({ services, query, requester }: RouteContext): Promise<RouteResult<"getNetwork">> {
   const { host, state } = services;
   const network = await readNetwork(host);
   if (!network.ok) return problem(503, formatErrorForResponse(network.error), { reason: network.error.code });
   const inDocument = await listInterfacesInDocument(host, network.value.links, readAddressOptions(services));
-  const report = await readNetworkReport(host, network.value, inDocument.ok ? inDocument.value : []);
+  const accepting = acceptsLease(services) ? await readLinksThatAcceptLease(host, network.value) : undefined;
+  const lease = await readConsoleLease(host);
+  const report = await readNetworkReport(host, network.value, {
+    inDocument: inDocument.ok ? inDocument.value : [],
+    acceptingLease: accepting?.ok === true ? [...accepting.value.keys()] : [],
+    leased: lease.ok && lease.value !== undefined ? findLinkById(network.value, lease.value.linkId)?.name : undefined,
+  });
   if (!isQueryFlagSet(query.get("check"))) return jsonResponse(200, report);
   // A rehearsal must not contact the original's endpoint.
   const document = readRehearsalRecord(state.meta) ? undefined : createCurrentDocumentReader(state)()?.document;
@@ -112,11 +155,30 @@ async function handleGetNetwork({ services, query, requester }: RouteContext): P
   });
 }
 
-async function changeAddress(
-  { services, requester }: RouteContext,
+async function addLease(services: ApiServices, name: string): Promise<Result<ConsoleLeaseAnswer, AppError>> {
+  if (!acceptsLease(services))
+    return fail("conflict", "the node has not finished its first boot", { hint: "change links in the document" });
+  const added = await addConsoleLease(services.host, name);
+  if (!added.ok) return added;
+  const warnings = listLeaseWarnings(createCurrentDocumentReader(services.state)()?.document, added.value);
+  return ok({ ...(added.value !== undefined && { address: added.value }), warnings });
+}
+
+const changeAddress = (
+  context: RouteContext,
   summary: string,
   change: (host: Host, options: ConsoleAddressOptions) => Promise<Result<readonly string[], AppError>>,
-): Promise<RouteResult<"setConsoleAddress">> {
+): Promise<RouteResult<"setConsoleAddress">> =>
+  changeFromConsole(context, summary, async () => {
+    const changed = await change(context.services.host, readAddressOptions(context.services));
+    return changed.ok ? ok({ warnings: changed.value }) : changed;
+  });
+
+async function changeFromConsole(
+  { services, requester }: RouteContext,
+  summary: string,
+  change: () => Promise<Result<ConsoleLeaseAnswer, AppError>>,
+): Promise<RouteResult<"addConsoleLease">> {
   const { host, state } = services;
   if (requester.kind === "operator") {
     const message =
@@ -128,13 +190,13 @@ async function changeAddress(
     // A first boot may be waiting for this very address.
     if (running !== undefined && running.kind !== "bootstrap")
       return problem(409, formatOperationBusyMessage(running), { reason: "busy" });
-    const changed = await change(host, readAddressOptions(services));
+    const changed = await change();
     if (!changed.ok) {
       const { code } = changed.error;
       return problem(code === "conflict" ? 409 : 503, formatErrorForResponse(changed.error), { reason: code });
     }
     const message = `${describeRequester(requester)} ${summary}`;
     state.events.add({ atMs: host.clock.nowMs(), kind: "network", severity: "info", message });
-    return jsonResponse(200, { warnings: changed.value });
+    return jsonResponse(200, changed.value);
   });
 }
