@@ -164,9 +164,10 @@ export interface MachineMove {
   /**
    * - `cluster-address`: the address by which the cluster knows the machine changes.
    * - `links`: only the address at which cctl reaches it changes, as when the cluster runs on the mesh.
+   * - `second-address`: the machine gets its new address beside the old one, before the whole cluster moves.
    * - `unconfirmed`: an interrupted run has made the move, which awaits confirmation.
    */
-  readonly kind: "cluster-address" | "links" | "unconfirmed";
+  readonly kind: "cluster-address" | "links" | "second-address" | "unconfirmed";
   /** Where cctl reaches the machine after the move. */
   readonly place: NodeApiEndpoint;
   /** The new cluster address. */

@@ -1,6 +1,6 @@
 /** The operator's wishes, as a cluster file and as what a machine that matches the file must have. */
 import { isDeepStrictEqual } from "node:util";
-import type { Cluster, Machine } from "./cluster.ts";
+import { type Cluster, type Machine, formatMac } from "./cluster.ts";
 import type { Site } from "./process.ts";
 
 export const APPLY_COMMAND = "cluster apply -f cluster.yaml";
@@ -11,6 +11,8 @@ export const SETTINGS = ["time", "altName", "registry", "manifest", "patch", "ku
 export interface Entry {
   machine: Machine;
   role: (typeof ROLES)[number];
+  /** True if the file gives only the machine's MAC address, so that cctl has to find it. */
+  hasNoAddress?: boolean;
 }
 
 export interface ClusterFile {
@@ -19,6 +21,7 @@ export interface ClusterFile {
   /** True if the controllers keep /var/lib/k0s on a RAID array. */
   readonly hasDataDisks?: boolean;
   entries: Entry[];
+  endpoint: string;
   /** The version of the file's add-on, if it has one. */
   addonVersion?: string;
   /** The public key to which the controllers encrypt their backups, if they make any. */
@@ -32,6 +35,7 @@ export const createClusterFile = (entries: Entry[], { hasMesh = false, hasVip = 
   hasMesh,
   hasVip,
   entries,
+  endpoint: "10.0.0.50",
   revisions: { time: 0, altName: 0, registry: 0, manifest: 0, patch: 0, kubelet: 0, label: 0, taint: 0 },
 });
 
@@ -56,7 +60,7 @@ function renderSettings({
 
 export function writeClusterFile({ operator }: Site, file: ClusterFile): void {
   const { servers, subjectAltNames, registries, manifests, patch, node } = renderSettings(file);
-  const ha = { enabled: true, virtualIP: "10.0.0.50/24" };
+  const ha = { enabled: true, virtualIP: `${file.endpoint}/24` };
   const repository = { name: "depot", url: "https://charts.example.net" };
   const addons = [{ name: "web", chart: "depot/web", version: file.addonVersion, namespace: "web", repository }];
   const s3 = {
@@ -70,7 +74,7 @@ export function writeClusterFile({ operator }: Site, file: ClusterFile): void {
   const devices = ["/dev/disk/by-id/ata-A", "/dev/disk/by-id/ata-B"];
   const raid = [{ name: "k0s", level: 1, devices, mountPoint: "/var/lib/k0s" }];
   const content = {
-    all: { cluster: { name: "shop", endpoint: "10.0.0.50", subjectAltNames }, time: { servers }, registries },
+    all: { cluster: { name: "shop", endpoint: file.endpoint, subjectAltNames }, time: { servers }, registries },
     controllers: {
       manifests,
       k0s: { patch },
@@ -81,7 +85,11 @@ export function writeClusterFile({ operator }: Site, file: ClusterFile): void {
     },
     workers: { node },
     ...(file.hasMesh && { mesh: { network: "10.9.0.0/23" } }),
-    machines: file.entries.map(({ machine, role }) => ({ name: machine.name, role, address: machine.host })),
+    machines: file.entries.map(({ machine, role, hasNoAddress }) => ({
+      name: machine.name,
+      role,
+      ...(hasNoAddress === true ? { mac: formatMac(machine) } : { address: machine.host }),
+    })),
   };
   operator.put("cluster.yaml", JSON.stringify(content));
   operator.put(`secrets/registry-${file.revisions.registry}`, "password", { mode: 0o600 });
@@ -93,6 +101,7 @@ export function listDifferences({ nodes }: Cluster, file: ClusterFile, { machine
   const wanted = renderSettings(file);
   const compared = {
     role: [document?.role, role],
+    endpoint: [document?.cluster.endpoint, file.endpoint],
     time: [document?.time?.servers, wanted.servers],
     registry: [document?.registries?.[0]?.passwordFrom?.file, wanted.registries[0]?.passwordFrom.file],
     ...(role === "worker" && {

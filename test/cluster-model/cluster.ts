@@ -46,7 +46,11 @@ export interface DataDisk {
 export interface Machine {
   /** The machine's name in the cluster file. Its successor has the same name. */
   readonly name: string;
-  readonly host: string;
+  host: string;
+  /** The address from the previous router. The cluster uses it until the machine has switched. */
+  kept?: { readonly address: string; isInUse: boolean } | undefined;
+  /** The boot in which the machine got a new address, if it runs pods. */
+  movedInBoot?: number | undefined;
   fingerprint: string;
   readonly machineId: string;
   isOn: boolean;
@@ -120,6 +124,8 @@ export interface Cluster {
   lease?: LeaseAnswer | undefined;
   /** The files in the bucket. */
   readonly bucket: Map<string, Uint8Array>;
+  /** The file that a backup on request gives. */
+  nextBackup?: Uint8Array | undefined;
   readonly ledger: Ledger<Machine>;
 }
 
@@ -173,6 +179,8 @@ export function addMachine(cluster: Cluster, name: string): Machine {
   cluster.machines.push(machine);
   return machine;
 }
+
+export const formatMac = ({ name }: Machine): string => `52:54:00:00:00:${name.slice(1).padStart(2, "0")}`;
 
 export const isK0sUp = ({ stoppedAtMs }: Machine): boolean => stoppedAtMs === undefined;
 

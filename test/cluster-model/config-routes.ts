@@ -17,6 +17,7 @@ import {
   listTaints,
   hasBrokenAddon,
 } from "./cluster.ts";
+import { planSwitch } from "./move-routes.ts";
 import { noteOutcome, noteRequest, startChange, startFirstBoot } from "./operations.ts";
 import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
 
@@ -86,8 +87,10 @@ async function changeDocument(request: ModelRequest<ApplyBody>, stored: StoredDo
   const merged = body.blocks === undefined ? undefined : mergeClusterWideBlocks(stored.text, body.blocks);
   const next = parse(machine, merged?.ok === true ? merged.value : (body.document ?? ""));
   const tunnels = body.tunnel === true ? listTunnelChanges(stored.document, next.document) : [];
+  const move = planSwitch(request, stored.document, next.document);
+  const options = { fingerprintKey: "key", tunnels, ...move.changes };
   const diff =
-    next === stored ? undefined : diffDocuments(stored.document, next.document, { fingerprintKey: "key", tunnels });
+    next === stored && !move.answer.move ? undefined : diffDocuments(stored.document, next.document, options);
   const rotated = Object.entries(body.rotate ?? {})
     .map(([field, value]) => [field === "ha.authPass" ? "vrrp" : "registry", value ?? ""] as const)
     .filter(([name, value]) => machine.secrets.get(name) !== value);
@@ -103,6 +106,7 @@ async function changeDocument(request: ModelRequest<ApplyBody>, stored: StoredDo
   const answer = {
     ...NO_CHANGES,
     fields,
+    ...move.answer,
     restarted: restarts,
     ...(changes.length > 0 && { kubernetesNode: { name: machine.name, changes } }),
     etag: etagOf(stored),
@@ -114,8 +118,15 @@ async function changeDocument(request: ModelRequest<ApplyBody>, stored: StoredDo
   if (result === "unchanged") return reply<ApplyAnswer>({ ...answer, status: result });
   if (answer.missingSecrets.length > 0) return refuse("secret-missing", `missing: ${answer.missingSecrets.join(", ")}`);
   const mode = body.confirmWithin === undefined ? (body.coordinated === true ? "coordinated" : "direct") : "confirmed";
-  const subject = body.blocks === undefined ? "configuration" : "shared settings";
-  const { id } = await startChange(request, { next, subject, mode, rotated, restarts: restarts.length > 0 });
+  const subject = body.move ? "move" : body.blocks === undefined ? "configuration" : "shared settings";
+  const { id } = await startChange(request, {
+    next,
+    subject,
+    mode,
+    rotated,
+    restarts: restarts.length > 0,
+    onConfirmed: move.onConfirmed,
+  });
   if (mode === "direct" && hasBrokenAddon(machine)) return CHART_FAILED;
   const status = ({ confirmed: "awaiting-confirmation", coordinated: "written", direct: "reconciled" } as const)[mode];
   return reply<ApplyAnswer>({ ...answer, status, operation: id });

@@ -8,6 +8,7 @@ import type { Reply } from "./reply.ts";
 import { ROUTES } from "./routes.ts";
 import { createRunningCluster } from "./running-cluster.ts";
 import { backUpCluster, replaceMachines } from "./lost-site.ts";
+import { prepareNewRouter } from "./new-router.ts";
 
 const headers = new Headers({ "content-type": "application/json", "corium-version": "" });
 const splitRoute = (route: string) => route.split(" ") as [method: string, path: string];
@@ -31,6 +32,8 @@ test("every route of the model responds as the real one is described", async () 
   await apply("", ({ route }) => (route.endsWith("confirm") ? "kill-before" : undefined));
   site.deleteFromFile("m4");
   await apply("--remove m4");
+  await prepareNewRouter(site, file);
+  await apply("--move all");
   await backUpCluster(site, file);
   await replaceMachines(site, file.entries);
   await apply("--restore --powered-off m1,m2");

@@ -32,12 +32,13 @@ export interface Target {
 
 export interface Change {
   readonly next: StoredDocument;
-  readonly subject: "configuration" | "shared settings";
+  readonly subject: "configuration" | "shared settings" | "move";
   readonly restarts: boolean;
   /** The new values of secrets, by name. */
   readonly rotated: readonly (readonly [string, string])[];
   /** The change waits for a decision: after its restart if it is `confirmed`, and before it if it is `coordinated`. */
   readonly mode: "confirmed" | "coordinated" | "direct";
+  readonly onConfirmed?: (() => void) | undefined;
 }
 
 const TIME_LIMITS_MS = { confirmed: 30 * 60_000, coordinated: 60 * 60_000 };
@@ -75,13 +76,14 @@ export async function restartK0s(target: Target, isRequested: boolean): Promise<
 /** Resolves with the operation once it awaits a decision or has ended. */
 export async function startChange(
   target: Target,
-  { next, subject, restarts, rotated, mode }: Change,
+  { next, subject, restarts, rotated, mode, onConfirmed }: Change,
 ): Promise<ModelOperation> {
   const { cluster, machine } = target;
   noteRequest(target, `${subject} sent`);
   const operation = startOperation(target, "apply");
   const end = (isKept: boolean): void => {
     if (isKept) machine.stored = next;
+    if (isKept) onConfirmed?.();
     for (const [name, value] of isKept ? rotated : []) machine.secrets.set(name, value);
     [machine.written, machine.recover] = [undefined, undefined];
     operation.phase = isKept ? "succeeded" : "rolled-back";

@@ -143,7 +143,7 @@ export async function runProcess(site: Site, line: string, chooseFault?: ChooseF
   type Response = Result<NodeHttpResponse, AppError>;
   function send(destination: Destination, call: NodeHttpRequest, signal: AbortSignal | undefined): Promise<Response> {
     const { machine } = destination;
-    const route = `${call.method} ${call.path.replace(/\?.*/, "").replace(/(?<=operations\/|stored\/)[^/]+/, "ID")}`;
+    const route = `${call.method} ${call.path.replace(/\?.*/, "").replace(/(?<=operations\/|stored\/|v1\/backup\/(?!stored))[^/]+/, "ID")}`;
     const isWrite = call.method !== "GET" && !/dryRun=true|\/(spare|announce)$|\/stored/.test(call.path);
     const request = { machine, route, isWrite };
     const fault = isGone ? "kill-before" : chooseFault?.(request);

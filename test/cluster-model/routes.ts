@@ -14,6 +14,7 @@ import {
   type Machine,
   createKey,
   findOpenOperation,
+  formatMac,
   hasQuorum,
   isK0sUp,
   work,
@@ -25,6 +26,7 @@ import { KUBECONFIG_ROUTES } from "./kubeconfig-routes.ts";
 import { CLUSTER_ID } from "./ledger.ts";
 import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
 import { MAINTENANCE_ROUTES } from "./maintenance-routes.ts";
+import { MOVE_ROUTES, describeKeptAddress, isRebootDue } from "./move-routes.ts";
 import { REHEARSAL_ROUTES } from "./rehearsal-routes.ts";
 import { RESTORE_ROUTES, isUploadDue } from "./restore-routes.ts";
 
@@ -49,6 +51,7 @@ export const ROUTES: Readonly<Record<string, (request: ModelRequest<never>) => R
   "GET /v1/application-changes": () => reply({ applications: [] }),
   ...KUBECONFIG_ROUTES,
   ...MAINTENANCE_ROUTES,
+  ...MOVE_ROUTES,
   ...REHEARSAL_ROUTES,
   ...RESTORE_ROUTES,
   "POST /v1/join-token": withEtcd(() => reply({ token: "token", id: "1", role: "worker", server: "", expiresAt: "" })),
@@ -128,6 +131,7 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
   return {
     ...blank,
     bootstrapped: true,
+    macAddresses: [formatMac(machine)],
     phase: "in-service",
     role,
     ...(!rehearsal && { clusterID: cluster.ledger.disks.get(machine)?.clusterId ?? CLUSTER_ID }),
@@ -141,12 +145,22 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
       state: hasBrokenAddon(machine) ? "failing" : "released",
     })),
     health: checkHealth(cluster, machine),
-    ...(k0sVersion && { kubernetes: { version: k0sVersion, service: "", active: isK0sUp(machine) } }),
+    ...(k0sVersion && {
+      kubernetes: {
+        version: k0sVersion,
+        service: "",
+        active: isK0sUp(machine),
+        ...(machine.movedInBoot !== undefined && { nodeReady: true }),
+      },
+    }),
     overlay: [
       ...describeTunnel(cluster, machine),
       ...(meshKey === undefined ? [] : [{ name: "wg0", up: true, addresses: [], publicKey: meshKey, peers: [] }]),
     ],
-    config: { state: open?.phase === "awaiting-confirmation" ? "pending" : "in-sync", reasons: [] },
+    config: isRebootDue(machine)
+      ? { state: "pending", reasons: [{ code: "moved", message: "pods use the old address" }] }
+      : { state: open?.phase === "awaiting-confirmation" ? "pending" : "in-sync", reasons: [] },
+    ...describeKeptAddress(cluster, machine),
     ...(stored?.document.ha.enabled === true && {
       ha: { vip: "", holder: [...cluster.etcd].find(isK0sUp) === machine },
     }),

@@ -31,6 +31,7 @@ import {
 } from "./process.ts";
 import { MAINTENANCE, type Maintenance } from "./maintenance.ts";
 import { backUpCluster, replaceMachines } from "./lost-site.ts";
+import { prepareNewRouter } from "./new-router.ts";
 
 const ROUNDS = 4;
 /** Each hint may add one flag, or have the operator start the machines that are down. */
@@ -89,8 +90,28 @@ export async function playScenario(seed: string): Promise<void> {
   if (file.addonVersion !== undefined) await failAddonUpgrade(scenario);
   const { renewal, upgrade, names, vrrp, registry } = MAINTENANCE;
   const rotation = dice.pick([file.hasVip ? vrrp : names, ...(file.revisions.registry > 0 ? [registry] : [])]) ?? names;
+  await moveToNewRouter(scenario);
   await restoreLostSite(scenario);
   for (const prepare of [renewal, rotation, upgrade]) await maintain(scenario, prepare(site, file));
+}
+
+/** The site gets a router with another subnet. Without the flag, a hint has to name it. */
+async function moveToNewRouter(scenario: Scenario): Promise<void> {
+  const { site, file, dice, story } = scenario;
+  await prepareNewRouter(site, file);
+  story.push("# the router is replaced");
+  scenario.command = `${APPLY_COMMAND}${dice.chance(80) ? " --move all" : ""}`;
+  if (dice.chance(30)) editSetting(scenario);
+  if (dice.chance(30)) await runWhileControllerDies(scenario);
+  for (let count = dice.below(3); count > 0; count -= 1) {
+    await runWithBadLuck(scenario);
+    if (!dice.chance(40)) continue;
+    story.push("# the site loses power");
+    for (const { machine } of file.entries) powerOff(site.cluster, machine);
+    repair(scenario);
+  }
+  await converge(scenario);
+  if (repair(scenario)) await converge(scenario);
 }
 
 /** All controllers and some workers are lost. The model itself notices a second cluster, empty or restored. */
@@ -164,6 +185,13 @@ async function addEntry({ site, file, story }: Scenario, role: Entry["role"]): P
   story.push(`# add ${name} as ${role}`);
 }
 
+/** The settings that restart controllers put the quorum at risk, so they are edited most often. */
+function editSetting({ file, dice, story }: Scenario): void {
+  const setting = dice.pick(dice.chance(40) ? (["altName", "patch"] as const) : SETTINGS) ?? "time";
+  file.revisions[setting] += 1;
+  story.push(`# edit ${setting}`);
+}
+
 /** Makes an edit after which the cluster can still be saved. `edited` has the machines that this round has edited. */
 async function editFile(scenario: Scenario, edited: Set<string>): Promise<void> {
   const { site, file, dice, story, lost } = scenario;
@@ -173,12 +201,7 @@ async function editFile(scenario: Scenario, edited: Set<string>): Promise<void> 
   const keptControllers = kept.filter(({ machine }) => etcd.has(machine));
   const entry = dice.pick(kept.filter((one) => keptControllers.length > 1 || !etcd.has(one.machine)));
   if (kind === "add" && file.entries.length < 7) return addEntry(scenario, dice.pick(ROLES) ?? "worker");
-  if (entry === undefined || kind === "setting" || kind === "add") {
-    // The settings that restart controllers put the quorum at risk, so they are edited most often.
-    const setting = dice.pick(dice.chance(40) ? (["altName", "patch"] as const) : SETTINGS) ?? "time";
-    file.revisions[setting] += 1;
-    return void story.push(`# edit ${setting}`);
-  }
+  if (entry === undefined || kind === "setting" || kind === "add") return editSetting(scenario);
   const { machine } = entry;
   const { name } = machine;
   edited.add(name);

@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from
 import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
 import { peerControllersFilePath } from "../../k0s/cluster/known-controllers.ts";
 import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
+import { installFakeBackups } from "../support/fake-backups.ts";
 import { type AddressChangeFixture, prepareAddressChange } from "../support/moving-node.ts";
 import { type ClusterSite, createClusterSite } from "./cluster-site.ts";
 import { treatOperatorAsRemote } from "./remote-operator.ts";
@@ -30,8 +31,8 @@ afterEach(async () => {
 const addressOf = (name: string): string => `10.0.0.${NUMBERS[name]}`;
 const linksFor = (address: string): object => ({
   document: {
-    links: [{ match: "eno1", addresses: [`${address}/24`], gateway: "10.0.0.1" }],
-    dns: { servers: ["10.0.0.1"] },
+    links: [{ match: "eno1", addresses: [`${address}/24`], gateway: address.replace(/\d+$/, "1") }],
+    dns: { servers: [address.replace(/\d+$/, "1")] },
   },
 });
 const recorded = (name: string) => site.node(name).state.baseline.get()?.addresses.nodeIp;
@@ -159,6 +160,62 @@ describe("a machine that gets a new static address", () => {
     expect([recorded("c3"), site.log.splice(0)]).toEqual(["10.0.0.13", ["change c3"]]);
     expect(await expectSuccess(site.followHint(await refuse()))).toContain("confirm the interrupted move of c3");
     expect([recorded("c3"), site.log]).toEqual([NEW, []]);
+  });
+});
+
+describe("a cluster with static addresses that moves to another subnet", () => {
+  const names = ["c1", "w1"];
+  const headFor = (subnet: string): string =>
+    `${FIREWALL}\n${VIP}`.replaceAll("10.0.0.50", `${subnet}.50`).replace("10.0.0.0/24", `10.0.0.0/24, 10.0.1.0/24`);
+  const addressesOf = (name: string) => site.documentOf(name)?.links?.flatMap(({ addresses }) => addresses);
+
+  /** Returns the worker's Node. */
+  async function create(): Promise<AddressChangeFixture["node"]> {
+    for (const name of names) await site.boot(name, NUMBERS[name] ?? 0);
+    const write = (subnet: string): void =>
+      site.write(
+        names,
+        headFor(subnet),
+        Object.fromEntries(names.map((name) => [name, linksFor(`${subnet}.${NUMBERS[name]}`)])),
+      );
+    write("10.0.0");
+    await expectSuccess(site.apply());
+    for (const name of names) treatOperatorAsRemote(site.node(name));
+    const fixtures = [makeMovable("c1", addressOf("c1")), makeMovable("w1", addressOf("w1"))] as const;
+    for (const { network, reachableHosts } of fixtures) {
+      network.routers = ["10.0.0.1", "10.0.1.1"];
+      reachableHosts.push("10.0.1.50");
+    }
+    const { machine, state, services } = site.node("c1");
+    const authority = machine.text("/var/lib/k0s/pki/ca.crt") ?? "";
+    const backups = installFakeBackups(machine, state);
+    machine.put("/var/lib/k0s/pki/ca.crt", authority);
+    Object.assign(services, { backups: backups.ports });
+    backups.members.delete("kine-state-backup.db");
+    backups.members.set("etcd-snapshot.db", "objects");
+    site.log.length = 0;
+    write("10.0.1");
+    return fixtures[1].node;
+  }
+
+  test("has both addresses until every machine has switched, and an ordinary apply does not take the old ones", async () => {
+    const worker = await create();
+    worker.isStuck = true;
+    const failed = await site.followHint(await refuse());
+    expect(failed).toMatchObject({ status: 1, all: expect.stringContaining("c1: move to 10.0.1.11 done") });
+    expect(names.map(recorded)).toEqual(["10.0.1.11", "10.0.0.21"]);
+    expect(names.map(addressesOf)).toEqual([11, 21].map((last) => [`10.0.1.${last}/24`, `10.0.0.${last}/24`]));
+    expect(membersOf("c1")).toEqual(expect.arrayContaining(["10.0.0.21", "10.0.1.21"]));
+
+    worker.isStuck = false;
+    site.log.length = 0;
+    const refusal = await refuse();
+    expect(refusal).toContain("the move of the cluster is unfinished");
+    await expectSuccess(site.followHint(refusal));
+    expect(names.map(addressesOf)).toEqual([["10.0.1.11/24"], ["10.0.1.21/24"]]);
+    expect(site.documentOf("c1")?.ha.virtualIP).toBe("10.0.1.50/24");
+    expect(site.node("w1").machine.text("/var/lib/k0s/kubelet.conf")).toContain("https://10.0.1.50:6443");
+    expect(await expectSuccess(site.apply())).toContain("no change");
   });
 });
 

@@ -31,6 +31,8 @@ export interface AddressChangeFixture {
   readonly unitPath: string;
   /** The address in the Node object. With `isStuck`, it never changes. */
   readonly node: { address: string | undefined; isStuck: boolean };
+  /** The hosts at which the cluster's API server responds. */
+  readonly reachableHosts: string[];
   readonly etcd: {
     /** The peer URL that this node has set for its own member. */
     peerUrl: string;
@@ -84,6 +86,7 @@ export function prepareAddressChange(
     unit,
     unitPath,
     node: { address, isStuck: false },
+    reachableHosts: ["localhost"],
     etcd: { peerUrl: `https://${address}:2380` },
   };
   const running = fake.unitTable.get("k0scontroller.service");
@@ -100,14 +103,15 @@ export function prepareAddressChange(
   k0s.kube = fakeKube("n1");
   fake.setHttp(async ({ url, post = "{}" }) => {
     const respond = (json: object) => ok({ status: 200, url, body: new TextEncoder().encode(JSON.stringify(json)) });
-    if (url.startsWith(server)) {
+    const { hostname, port } = new URL(url);
+    if (port === "6443") {
+      if (!fixture.reachableHosts.includes(hostname)) return fail("refused", "connection refused");
       const isMoved = async () => k0s.controlPlane.peerUrls?.get(baseline.hostname) !== `https://${address}:2380`;
       const hasRestarted = fixture.node.address !== address && k0s.poison === undefined;
       if (fixture.etcd.needsSnapshot === true && hasRestarted) await until("the member has a new peer URL", isMoved);
       return respond({ status: { addresses: [{ type: "InternalIP", address: fixture.node.address }] } });
     }
     if (url.endsWith(`/${fixture.etcd.refuses}`)) return fail("refused", "connection refused");
-    const { hostname, port } = new URL(url);
     if (port === "2380")
       return fixture.etcd.silent?.includes(hostname) === true
         ? fail("timeout", "timed out")

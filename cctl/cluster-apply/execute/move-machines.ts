@@ -21,7 +21,7 @@ const QUORUM_RETRY = { retryForMs: 2 * 60_000 };
 const REBOOT_TIMEOUT_MS = 15 * 60_000;
 
 export async function executeMoves(
-  session: ApplySession,
+  { record }: ApplySession,
   run: Run,
   { nodes }: MovePhase,
 ): Promise<Result<void, AppError>> {
@@ -30,16 +30,16 @@ export async function executeMoves(
     quorumRetry: QUORUM_RETRY,
     async work(node) {
       const { kind, request, to = node.move.place.host } = node.move;
-      run.report(node.label, `moving to ${to}`);
+      run.report(node.label, kind === "second-address" ? "adding its new address" : `moving to ${to}`);
       // When the whole cluster moves, cctl already reaches each machine at its new address.
       if (request?.withCluster === undefined) moved.add(node.label);
       const result = await (kind === "unconfirmed" ? confirmMove(run, node) : moveMachine(run, node, moved));
-      const isSecondAddress = session.request.movesAll && request === undefined;
-      if (result.ok) run.changes.set(node, "move", isSecondAddress ? `started, with ${to} added` : `to ${to} done`);
+      if (result.ok)
+        run.changes.set(node, "move", kind === "second-address" ? "started: it has both addresses" : `to ${to} done`);
       else if (hasErrorCode(result.error, "rolled-back")) run.changes.set(node, "move", "failed and was rolled back");
       // The next plan cannot see the new address if it finds the machine through its tunnel.
       const host = node.isThroughTunnel === true && node.machine.address === undefined ? node.move.to : undefined;
-      return result.ok && host !== undefined ? session.record.save([[node.machine.name, { host }]]) : result;
+      return result.ok && host !== undefined ? record.save([[node.machine.name, { host }]]) : result;
     },
   });
   return failuresToResult(failures, (label) => `failed to move ${label}`);

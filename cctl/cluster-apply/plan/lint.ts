@@ -90,9 +90,11 @@ function lintSkippedControllers(snapshot: ClusterSnapshot): readonly Finding[] {
     (answer?.fields ?? []).filter((field) => changesClusterContent([field]) || field.path.startsWith("ha.")),
   );
   const joining = snapshot.machines.filter((one) => isController(one) && one.action === "set-up");
-  if (skipped.length === 0 || shared.length + joining.length === 0) return [];
-  const reason =
-    shared.length > 0
+  const { movesAll } = snapshot.request;
+  if (skipped.length === 0 || (!movesAll && shared.length + joining.length === 0)) return [];
+  const reason = movesAll
+    ? "all controllers must move"
+    : shared.length > 0
       ? `all controllers must change ${[...new Set(shared.map(({ path }) => path))].join(", ")} together`
       : `${formatMachineNames(joining)} can join only while all controllers are up`;
   const hint = `start ${names} and leave out --skip; if a controller is gone for good, delete it from the file and pass --remove NAME instead`;

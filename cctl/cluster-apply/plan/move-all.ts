@@ -2,6 +2,7 @@
 import type { ApplyAnswer, ApplyBody } from "../../../api/wire.ts";
 import { getMachineEndpoint } from "../../../config/cluster/model.ts";
 import { changesVirtualIp } from "../../../diff/growth.ts";
+import { isSameJson } from "../../../lib/core/canonical-json.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { formatNodeAddress } from "../../../lib/core/node-address.ts";
 import { toPruneFields } from "../../actions/prune.ts";
@@ -27,7 +28,8 @@ export function findMissingMoveAll(machines: readonly RenderedMachine[], request
   const [reason] = machines.flatMap(({ label, status, current, document, machine }) => {
     if (!status.bootstrapped || current === undefined) return [];
     const { keptAddress: kept } = status;
-    if (isMoveUnfinished(current.text)) return `the move of the cluster is unfinished on ${label}`;
+    if (isMoveUnfinished(current.text) && !isSameJson(current.document.links, document.links))
+      return `the move of the cluster is unfinished on ${label}`;
     if (kept && getMachineEndpoint(machine)?.host === kept.lease && !assignsAddress(document, kept.address))
       return `the network has changed: ${label} has the new address ${kept.lease}, and still keeps ${kept.address}`;
     return changesVirtualIp(current.document, document)

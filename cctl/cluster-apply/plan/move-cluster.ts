@@ -15,7 +15,6 @@ import {
   type ClusterSnapshot,
   type MovingMachine,
   type PlannedMachine,
-  listSkippedControllers,
   listUnlistedMembers,
   planProblem,
 } from "../model.ts";
@@ -34,10 +33,15 @@ const listMoving = ({ machines }: ClusterSnapshot, renderText: (one: PlannedMach
 export function moveCluster(snapshot: ClusterSnapshot): { phases: readonly ApplyPhase[]; later: readonly string[] } {
   const { machines } = snapshot;
   const unconfirmed = listMoving(snapshot, () => "").filter(({ move }) => move.kind === "unconfirmed");
-  const second = machines.filter(needsSecondAddress).map((one): MovingMachine => {
-    const move = { kind: "links", place: one.move?.place ?? { host: "", port: 0 }, isStopped: false } as const;
-    return { ...one, move, moveText: renderSecondAddress(snapshot, one) };
-  });
+  const second = machines.filter(needsSecondAddress).flatMap(({ move, ...one }): MovingMachine | [] =>
+    move === undefined
+      ? []
+      : {
+          ...one,
+          move: { kind: "second-address", place: move.place, isStopped: false },
+          moveText: renderSecondAddress(snapshot, one),
+        },
+  );
   const switching = listMoving(snapshot, (one) => renderSwitch(snapshot, one)).filter(({ move }) => move.request);
   const controllers = switching.filter(runsControlPlane);
   const backedUp = [controllers.find(({ move }) => !move.isStopped) ?? controllers[0] ?? []].flat();
@@ -88,12 +92,6 @@ export function releaseKeptAddresses({ request, machines }: ClusterSnapshot): Ap
 export function lintClusterMove(snapshot: ClusterSnapshot): readonly Finding[] {
   if (!snapshot.request.movesAll) return [];
   const { request, machines } = snapshot;
-  const skipped = listSkippedControllers(snapshot).map(({ name }) => name);
-  if (skipped.length > 0) {
-    const hint =
-      "start it and leave out --skip; if it is gone for good, delete it from the file and pass --remove NAME";
-    return [planProblem("controller-skipped", `cannot skip ${skipped.join(", ")}: all controllers must move`, hint)];
-  }
   const unlisted = listUnlistedMembers(snapshot);
   if (!unlisted.ok) {
     // A controller that waits for its old address, or for a rollback, can list the members only afterward.

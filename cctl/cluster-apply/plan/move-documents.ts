@@ -4,6 +4,7 @@ import type { Document, NetworkLinkSpec } from "../../../config/document.ts";
 import { isInAnyRange, parseIp } from "../../../config/ip.ts";
 import { type DocumentFieldPath, getValueAtPath } from "../../../config/path.ts";
 import { withDocumentField } from "../../../config/with-field.ts";
+import { getVirtualIp } from "../../../k0s/addresses.ts";
 import { getLinkId } from "../../../render/network.ts";
 import type { ClusterSnapshot, PlannedMachine } from "../model.ts";
 
@@ -34,14 +35,23 @@ function copyFields(from: string, into: string, paths: readonly DocumentFieldPat
   }, into);
 }
 
+/** A controller's packets may come from either virtual IP. */
+const listAddressesDuringMove = ({ facts, current, document }: PlannedMachine): readonly (string | undefined)[] => [
+  facts.host,
+  getVirtualIp(current?.document.ha),
+  getVirtualIp(document.ha),
+];
+
 /** Returns the node's running document, with the new addresses of the other machines among its firewall's members. */
 export function admitNewAddresses({ machines, request }: ClusterSnapshot, { label, current }: PlannedMachine): string {
   const { text = "", document } = current ?? {};
   if (document?.firewall === undefined) return text;
   const { members = [] } = document.firewall;
   const added = machines
-    .flatMap(({ move, facts, ...other }) =>
-      other.label === label ? [] : [move && (move.to ?? move.place.host), request.movesAll ? facts.host : undefined],
+    .flatMap(({ move, ...other }) =>
+      other.label === label
+        ? []
+        : [move && (move.to ?? move.place.host), ...(request.movesAll ? listAddressesDuringMove(other) : [])],
     )
     .filter((address) => address !== undefined && parseIp(address) !== undefined && !isInAnyRange(members, address));
   return added.length === 0 ? text : withField(text, ["firewall", "members"], [...members, ...new Set(added)]);
