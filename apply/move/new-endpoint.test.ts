@@ -19,7 +19,7 @@ const withVip = (vip: string, more = ""): string =>
 function createNode(head: string, fields: string, address: string | null = OLD_NODE_ADDRESS) {
   const one = createMovableNode(head, fields, address);
   const { fake, network } = one;
-  const { addressesOf } = network;
+  const addressesOf = network.addressesOf.bind(network);
   network.lease = `${LEASE}/24`;
   network.addressesOf = (name) => [...(name === "eno1" ? [`${OLD_NODE_ADDRESS}/24`] : []), ...addressesOf(name)];
   const kept = { lease: LEASE, members: [] };

@@ -40,7 +40,7 @@ export const haSchema = z
       .optional()
       .meta({
         class: "immutable",
-        description: "The virtual IP that the controllers share.",
+        description: "The virtual IP that the controllers share. Only `cluster apply --move all` changes it.",
         rule: "IP/prefix; required; cluster.endpoint must be this address or a DNS name for it",
         examples: ["192.0.2.100/24"],
       }),

@@ -99,3 +99,9 @@ test("moves a worker that was off in a later run", async () => {
   powerOn(site.machine("m5"));
   expect(listRequests(await site.apply("--move all"))).toEqual(["move sent m5", "reboot sent m5", "release sent m5"]);
 });
+
+test("leads to the guide if the file still has the old addresses", async () => {
+  const site = await createRunningCluster({ workers: 1 });
+  await prepareNewRouter(site, site.file);
+  expect((await runProcess(site, `${APPLY_COMMAND} --yes`)).output).toContain("docs/guides/router-replaced.md");
+});

@@ -37,7 +37,11 @@ export const ROUTES: Readonly<Record<string, (request: ModelRequest<never>) => R
   "GET /v1/health": () => reply({ status: "ok", version: "" }),
   "GET /v1/node": ({ cluster, machine }) => reply(describeMachine(cluster, machine)),
   "GET /v1/config": getConfig,
-  "GET /v1/config/status": ({ cluster, machine }) => reply(describeMachine(cluster, machine).config),
+  "GET /v1/config/status": ({ cluster, machine }) =>
+    reply({
+      ...describeMachine(cluster, machine).config,
+      reasons: isRebootDue(machine) ? [{ code: "moved", message: "pods use the old address" }] : [],
+    }),
   "POST /v1/config": postConfig,
   "GET /v1/operations": ({ machine }) => reply({ operations: machine.operations }),
   "GET /v1/operations/ID": getOperation,
@@ -157,9 +161,10 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
       ...describeTunnel(cluster, machine),
       ...(meshKey === undefined ? [] : [{ name: "wg0", up: true, addresses: [], publicKey: meshKey, peers: [] }]),
     ],
-    config: isRebootDue(machine)
-      ? { state: "pending", reasons: [{ code: "moved", message: "pods use the old address" }] }
-      : { state: open?.phase === "awaiting-confirmation" ? "pending" : "in-sync", reasons: [] },
+    config: {
+      state: open?.phase === "awaiting-confirmation" || isRebootDue(machine) ? "pending" : "in-sync",
+      reasons: [],
+    },
     ...describeKeptAddress(cluster, machine),
     ...(stored?.document.ha.enabled === true && {
       ha: { vip: "", holder: [...cluster.etcd].find(isK0sUp) === machine },

@@ -160,6 +160,9 @@ export function findOtherMachineOfName(
   return machineID === status.machineID || (mayBeReinstalled && ready === false) ? undefined : member;
 }
 
+const NEW_ROUTER_HINT =
+  "if the router was replaced, put the addresses that their consoles show into the file (docs/guides/router-replaced.md)";
+
 /** Returns the way to go on without the machines that do not respond, if there is one. */
 export function suggestWithoutMachines(
   { cluster, request, record, initialPins }: ApplySession,
@@ -181,6 +184,6 @@ export function suggestWithoutMachines(
     return `etcd has no quorum without ${lost.join(", ")}, so if that loss is permanent, first run: cctl cluster recover ${node}`;
   }
   if (missing.some(isReplaced)) return "--replace needs the new machine to be running";
-  if (cluster.machines.every(isAway)) return undefined;
+  if (cluster.machines.every(isAway)) return controllers.length === 0 ? undefined : NEW_ROUTER_HINT;
   return `to change only the others: ${request.command} --skip ${missing.map(({ name }) => name).join(",")}`;
 }
