@@ -37,6 +37,12 @@ export function findImmutableFieldHint(field: FieldChange, change: DocumentChang
   if (isClusterAddressField(path) && changesVirtualIp(running, proposal)) return MOVE_CLUSTER_HINT;
   if (isEndpointField(path) && canGrowTo(running, proposal))
     return "to give the cluster a shared endpoint, put it in the cluster file and run `cctl cluster apply -f FILE --grow`; if all machines move to another subnet, pass `--move all` instead";
+  if (
+    path === "cluster.endpoint" &&
+    running.ha.enabled === proposal.ha.enabled &&
+    proposal.cluster.endpoint !== undefined
+  )
+    return MOVE_CLUSTER_HINT;
   if (path === "storage.type" && proposal.role !== "worker" && running.role !== "worker")
     return `k0s cannot convert a datastore, so set storage.type to ${running.storage.type}; SQLite allows workers, but only one controller`;
   if (path === "role" && running.role === "single" && proposal.role !== "worker") return ROLE_BY_RESTORE_HINT;

@@ -1,7 +1,6 @@
 /** Tests a node's part in the move of its whole cluster, after a new router has given it a lease in another subnet. */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { ADMIN_KUBECONFIG_PATH, K0S_CONFIG_PATH, KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
-import { leaseRecordPath } from "../../provision/kept-address/record.ts";
 import { cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { fakeKube } from "../../test/support/fake-k0s/kube.ts";
 import { FAKE_INTERFACE_MACS } from "../../test/support/fake-network.ts";
@@ -32,7 +31,7 @@ function createNode(head: string, fields: string, address: string | null = OLD_N
     isAlone: false,
     kept,
   };
-  fake.put(leaseRecordPath(one.service.dependencies.paths), JSON.stringify(record));
+  fake.put(`${one.service.dependencies.paths.stateDir}/state/lease.json`, JSON.stringify(record));
   const kubeconfig = fake.text(KUBELET_KUBECONFIG_PATH) ?? "";
   fake.put(ADMIN_KUBECONFIG_PATH, kubeconfig);
   if (head.includes("role: worker")) fake.put(KUBELET_KUBECONFIG_PATH, kubeconfig.replace("localhost", OLD_VIP));

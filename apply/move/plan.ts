@@ -66,7 +66,7 @@ export const ADDRESS_MOVE_REFUSED_CODE = "cannot-move";
 export const CHANGE_IP_BY_RESTORE_HINT = "make a backup, reset the node, and restore the backup onto it with --config";
 
 export const MOVE_CLUSTER_HINT =
-  "to move all machines to another subnet, change their addresses, ha.virtualIP and cluster.endpoint in the cluster file, and run `cctl cluster apply -f FILE --move all`";
+  "the cluster's endpoint and virtual IP change together with all machines: edit them and any new addresses in the cluster file, and run `cctl cluster apply -f FILE --move all`";
 
 export const refuseMove = (message: string, hint: string): Result<never, AppError> =>
   fail(ADDRESS_MOVE_REFUSED_CODE, message, { hint });

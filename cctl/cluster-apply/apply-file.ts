@@ -26,7 +26,7 @@ import {
   formatResult,
   isPlanRefused,
 } from "./output.ts";
-import { continuesClusterMove } from "./plan/move-cluster.ts";
+import { continuesClusterMove, refuseRepeatedMove } from "./plan/move-cluster.ts";
 import { planCluster } from "./plan/plan.ts";
 import { continuesRestore } from "./plan/restore.ts";
 import type { ApplyResult } from "./report.ts";
@@ -45,7 +45,7 @@ export async function applyClusterFile(first: ApplySession, options: ApplyOption
   for (let session = first; ;) {
     const snapshot = await discoverWithRetry(session);
     if (!snapshot.ok) return snapshot;
-    const plan = await withQuorumCheck(session, planCluster(snapshot.value));
+    const plan = await withQuorumCheck(session, refuseRepeatedMove(planCluster(snapshot.value), session.plans.at(-1)));
     const agreed = await showAndConfirm(session, plan);
     if (!agreed.ok) return agreed;
     if (session.request.isDryRun) return finishDryRun(session, plan);

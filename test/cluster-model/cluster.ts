@@ -184,6 +184,9 @@ export const formatMac = ({ name }: Machine): string => `52:54:00:00:00:${name.s
 
 export const isK0sUp = ({ stoppedAtMs }: Machine): boolean => stoppedAtMs === undefined;
 
+export const isMember = ({ etcd, nodes }: Cluster, machine: Machine): boolean =>
+  etcd.has(machine) || nodes.get(machine.name)?.machine === machine;
+
 export const hasQuorum = ({ etcd }: Cluster): boolean => [...etcd].filter(isK0sUp).length * 2 > etcd.size;
 
 export const isNodeReady = ({ time }: Cluster, { stoppedAtMs }: Machine): boolean =>

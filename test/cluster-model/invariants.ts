@@ -1,6 +1,14 @@
 /** Compares what one run of `cctl cluster apply` printed with what happened in the model. */
 import { type ClusterFile, listDifferences } from "./cluster-file.ts";
-import { type Cluster, type Machine, findOpenOperation, isK0sUp, hasBrokenAddon, isNodeReady } from "./cluster.ts";
+import {
+  type Cluster,
+  type Machine,
+  findOpenOperation,
+  isK0sUp,
+  isMember,
+  hasBrokenAddon,
+  isNodeReady,
+} from "./cluster.ts";
 import type { ProcessResult } from "./process.ts";
 
 export interface FinishedRun extends ProcessResult {
@@ -100,9 +108,6 @@ function* checkRecord({ output, events, cluster }: FinishedRun): Iterable<string
     }
   }
 }
-
-export const isMember = ({ etcd, nodes }: Cluster, machine: Machine): boolean =>
-  etcd.has(machine) || nodes.get(machine.name)?.machine === machine;
 
 function* checkSuccess({ command, cluster, file, output }: FinishedRun): Iterable<string> {
   const skipped = readFlag(command, "skip");

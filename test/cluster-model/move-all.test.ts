@@ -105,3 +105,12 @@ test("leads to the guide if the file still has the old addresses", async () => {
   await prepareNewRouter(site, site.file);
   expect((await runProcess(site, `${APPLY_COMMAND} --yes`)).output).toContain("docs/guides/router-replaced.md");
 });
+
+test("stops if a machine's move does not last", async () => {
+  const site = await replaceRouter({ controllers: 1, workers: 1 });
+  const { kept } = site.machine("m2");
+  Object.defineProperty(kept, "isInUse", { get: () => true, set() {} });
+  const result = await site.apply("--move all");
+  expect(result).toMatchObject({ status: 1, output: expect.stringContaining("m2 would have to move again") });
+  expect(listRequests(result).filter((request) => request === "move sent m2")).toHaveLength(1);
+});

@@ -2,8 +2,16 @@
 import type { ApplyAnswer, ApplyBody, FieldChange, NodeAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { formatBackupFileName } from "../../lib/archive/names.ts";
-import { type Cluster, DURATIONS_MS, type Machine, findOpenOperation, powerOff, powerOn, work } from "./cluster.ts";
-import { isMember } from "./invariants.ts";
+import {
+  type Cluster,
+  DURATIONS_MS,
+  type Machine,
+  findOpenOperation,
+  isMember,
+  powerOff,
+  powerOn,
+  work,
+} from "./cluster.ts";
 import { CLUSTER_ID } from "./ledger.ts";
 import { noteOutcome, noteRequest, startOperation, stopK0sOnRequest } from "./operations.ts";
 import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";

@@ -12,6 +12,7 @@ import {
   type Machine,
   findOpenOperation,
   isK0sUp,
+  isMember,
   noteFailure,
   powerOff,
   powerOn,
@@ -19,7 +20,7 @@ import {
   ADDON_VERSIONS,
 } from "./cluster.ts";
 import { type Dice, createDice } from "./dice.ts";
-import { isMember, listViolations, readFlag, describeCircumstances } from "./invariants.ts";
+import { listViolations, readFlag, describeCircumstances } from "./invariants.ts";
 import {
   type ChooseFault,
   type Fault,

@@ -249,6 +249,21 @@ describe("a machine with DHCP", () => {
     expect([recorded("c3"), site.documentOf("c1")?.ha.unicastPeers]).toEqual([NEW, ["10.0.0.12", NEW]]);
   });
 
+  test("moves with the virtual IP and without a backup if it is the only controller, and k0s waits for its old address", async () => {
+    await create(["c1"], VIP);
+    const fixture = makeMovable("c1", "10.0.0.11");
+    fixture.network.lease = "10.0.1.11/24";
+    const { machine, services } = site.node("c1");
+    machine.put(peerControllersFilePath(services.paths), "10.0.0.11");
+    await machine.systemd.stop(fixture.unit);
+    site.write(
+      ["c1"],
+      `all: { cluster: { name: shop, endpoint: 10.0.1.50 } }\n${VIP.replace("10.0.0.50", "10.0.1.50")}`,
+    );
+    expect(await expectSuccess(site.followHint(await refuse()))).toContain("it cannot make a backup until then");
+    expect([recorded("c1"), site.documentOf("c1")?.ha.virtualIP]).toEqual(["10.0.1.11", "10.0.1.50/24"]);
+  });
+
   test("needs no flag if it is a worker whose address k0s chose", async () => {
     await create(["c1", "w1"]);
     site.write(["c1", "w1"], "", { w1: { address: await startRelay("w1", LEASE) } });

@@ -43,15 +43,8 @@ export function moveCluster(snapshot: ClusterSnapshot): { phases: readonly Apply
         },
   );
   const switching = listMoving(snapshot, (one) => renderSwitch(snapshot, one)).filter(({ move }) => move.request);
-  const controllers = switching.filter(runsControlPlane);
-  const backedUp = [controllers.find(({ move }) => !move.isStopped) ?? controllers[0] ?? []].flat();
   const switches: readonly ApplyPhase[] = [
-    {
-      kind: "backup",
-      nodes: backedUp,
-      stops: [],
-      steps: [`back up ${formatLabels(backedUp)} to the current directory`],
-    },
+    backUpBeforeMove(machines, switching),
     openFirewalls(snapshot),
     { ...toMovePhase(switching), steps: describeSwitches(switching) },
   ];
@@ -66,10 +59,18 @@ export function moveCluster(snapshot: ClusterSnapshot): { phases: readonly Apply
   return { phases: [{ kind: "move", nodes: second, stops: [], steps }], later: later(switches) };
 }
 
+/** A backup needs a running k0s, which a controller that waits for its old address gets only from the move. */
+function backUpBeforeMove(machines: readonly PlannedMachine[], switching: readonly MovingMachine[]): ApplyPhase {
+  const running = machines.filter((one) => runsControlPlane(one) && one.move?.isStopped !== true);
+  const nodes = switching.some(runsControlPlane) ? running.slice(0, 1) : [];
+  return { kind: "backup", nodes, stops: [], steps: [`back up ${formatLabels(nodes)} to the current directory`] };
+}
+
 function describeSwitches(nodes: readonly MovingMachine[]): readonly string[] {
-  return toMovePhase(nodes).nodes.map(({ label, move: { to, endpoint } }) => {
+  return toMovePhase(nodes).nodes.map(({ label, move: { to, endpoint, isStopped } }) => {
     const changes = [to && `its address ${to}`, endpoint && `the endpoint ${endpoint}`].filter(Boolean);
-    return `restart k0s on ${label} with ${changes.join(" and ")}`;
+    const note = isStopped ? "; it cannot make a backup until then" : "";
+    return `${isStopped ? "start" : "restart"} k0s on ${label} with ${changes.join(" and ")}${note}`;
   });
 }
 
@@ -106,6 +107,21 @@ export function lintClusterMove(snapshot: ClusterSnapshot): readonly Finding[] {
   return [
     planProblem("not-all", message, `list them, or remove them: ${[request.command, ...missing].join(" --remove ")}`),
   ];
+}
+
+const listSwitched = ({ phases }: ClusterPlan): readonly string[] =>
+  phases
+    .flatMap((phase) => (phase.kind === "move" ? phase.nodes : []))
+    .flatMap(({ label, move }) => (move.request ? label : []));
+
+/** Keeps a machine whose move does not last from being restarted without end. */
+export function refuseRepeatedMove(plan: ClusterPlan, previous: ClusterPlan | undefined): ClusterPlan {
+  const moved = previous?.nextPlan === "move-cluster" ? listSwitched(previous) : [];
+  const again = listSwitched(plan).filter((label) => moved.includes(label));
+  if (again.length === 0) return plan;
+  const message = `${again.join(", ")} would have to move again, right after its move`;
+  const hint = "check that its DHCP lease stays the same, then run the same command again";
+  return { ...plan, problems: [planProblem("cannot-move", message, hint)] };
 }
 
 const MOVE_PHASES: ReadonlySet<ApplyPhase["kind"]> = new Set([
