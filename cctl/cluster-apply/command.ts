@@ -89,7 +89,7 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (key?.ok === false) return key;
   const credentials = await ensureOperatorCredentials(context);
   if (!credentials.ok) return credentials;
-  const found = await findClusterPins(context, cluster.value);
+  const found = await findClusterPins(context, cluster.value, { isMoving: flags.has("move") });
   if (!found.ok) return found;
   const claims = await readClaims(context.store);
   if (!claims.ok) return claims;

@@ -23,10 +23,14 @@ export interface ClusterPins {
  * A machine with an address is the node that is pinned there. One with only a MAC address is the node in the cluster's
  * record, or else the node of that name that reports this MAC address. Once a site has its tunnels, only they and the
  * record count, because its LAN addresses and names may also be those of other sites.
+ *
+ * A move can change every address in the file, so that no machine identifies the record. With `isMoving`, the operator has
+ * said that the machines are known, and the store's only cluster of that name is taken.
  */
 export async function findClusterPins(
   context: CctlContext,
   cluster: ClusterFile,
+  { isMoving = false }: { readonly isMoving?: boolean } = {},
 ): Promise<Result<ClusterPins, AppError>> {
   const [opened, known] = [await openClusterRecord(context, cluster), await context.store.nodes()];
   if (!opened.ok) return opened;
@@ -67,6 +71,13 @@ export async function findClusterPins(
     return { machine, pin: reporting.length === 1 ? reporting[0]?.pinned : pin };
   });
   record.select(identified);
+  const [namesake, ...others] = record.listOthers().map((each) => each.record);
+  const isUnidentified = record.path() === undefined && identified.every(({ pin }) => pin === undefined);
+  if (isMoving && isUnidentified && namesake && others.length === 0 && namesake.hubNetwork === cluster.hub?.network) {
+    const recorded = cluster.machines.map((machine) => ({ machine, pin: findRecordedPin(pins, namesake, machine) }));
+    record.select(recorded);
+    return ok({ record, machines: recorded, hubAddresses });
+  }
   const machines = identified.map(({ machine, pin }) => {
     const mayPresume = pin === undefined && sought.has(machine.name) && !hasOtherRecordedMac(record.get(), machine);
     return { machine, pin: mayPresume ? presumePinByName(pins, identified, machine) : pin };

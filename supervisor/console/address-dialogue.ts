@@ -1,4 +1,5 @@
 /** The dialogue for `e`, which sets or removes a static address, or a DHCP lease beside the document's address. */
+import { ROUTER_REPLACED_PAGE } from "../../api/checks/kinds/network.ts";
 import type { NetworkInterface, StaticAddressBody } from "../../api/network.ts";
 import { describeAddresses, describeInterface, describeStaticAddress } from "../../api/messages/network.ts";
 import { formatErrorOnOneLine } from "../../lib/core/app-error.ts";
@@ -83,7 +84,7 @@ function* addLease(name: string, nic: NetworkInterface): ApiDialogue {
       ? HOW_TO_CHECK
       : `the node has the lease ${address}; on your computer, run: cctl trust ${address}`,
     ...warnings.map((text) => `warning: ${text}`),
-    "then change links in the document: see docs/guides/router-replaced.md",
+    `then change links in the document: see ${ROUTER_REPLACED_PAGE}`,
   ];
 }
 

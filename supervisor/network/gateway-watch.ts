@@ -3,6 +3,7 @@
  * fault, because an isolated site may name one only to have a default route. It also reports the console's DHCP lease,
  * whose gateway hides the document's.
  */
+import { ROUTER_REPLACED_PAGE } from "../../api/checks/kinds/network.ts";
 import type { HealthProblem } from "../../api/checks/model.ts";
 import { joinProblems } from "../../api/checks/report.ts";
 import { probeAddressOwners } from "../../k0s/vip/probe.ts";
@@ -94,8 +95,7 @@ export function createGatewayWatcher(watch: GatewayWatchDependencies): CheckWatc
   });
 }
 
-const STATIC_GATEWAY_FIX =
-  "check the router; if it was replaced, press e at the console to add a DHCP lease, and see docs/guides/router-replaced.md";
+const STATIC_GATEWAY_FIX = `check the router; if it was replaced, press e at the console to add a DHCP lease, and see ${ROUTER_REPLACED_PAGE}`;
 
 const toProblem = ({ address, device }: Gateway, { document }: WatchedNode): HealthProblem => ({
   code: "gateway-silent",

@@ -271,6 +271,16 @@ describe("a machine with DHCP", () => {
     expect(site.log).toEqual([]);
   });
 
+  test("is found by its cluster's name if every address has changed, but only with the flag and no namesake", async () => {
+    await create(["c1"]);
+    site.write(["c1"], "", { c1: { address: `${LEASE}:1` } });
+    expect(await refuse("--timeout 1s")).toContain("timed out waiting");
+    expect(await refuse("--move c1")).toContain("its links in the file do not give it the address");
+    const [path = ""] = site.operator.paths("/").filter((each) => each.includes("/clusters/"));
+    site.operator.put(path.replace(".json", "@2.json"), site.operator.text(path) ?? "");
+    expect(await refuse("--move c1 --timeout 1s")).toContain("timed out waiting");
+  });
+
   test("cannot be moved to an address that its links do not give it", async () => {
     await create(["c1", "w1"]);
     site.write(["c1", "w1"], "", { w1: { address: `${LEASE}:1` } });
