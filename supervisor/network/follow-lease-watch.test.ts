@@ -2,10 +2,12 @@ import { afterEach, expect, test } from "bun:test";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { k0sAddressPath } from "../../provision/kept-address/k0s-address.ts";
 import { writeLeaseRecord } from "../../provision/kept-address/record.ts";
+import { beginOperation } from "../../state/runner.ts";
 import { cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { FAKE_INTERFACE_MACS } from "../../test/support/fake-network.ts";
 import { createLeasedNode, NEW_LEASE, OLD_LEASE } from "../../test/support/leased-node.ts";
 import { createMovableNode } from "../../test/support/movable-node.ts";
+import { unwrap } from "../../test/support/unwrap.ts";
 import { createDaemonWatches } from "../watches/all.ts";
 
 afterEach(cleanUpApplyTestNodes);
@@ -68,6 +70,18 @@ test("restarts nothing while the node has no lease, or another one only for a mo
   expect([node.countRestarts(), node.listEvents()]).toEqual([0, []]);
 });
 
+test("leaves the pods of a node that an operator moves to the reboot that follows", async () => {
+  const node = await createRunningNode(SINGLE);
+  const apply = unwrap(beginOperation({ ...node, version: "1" }, "apply", { kind: "local" }));
+  node.setLease(NEW_LEASE);
+  node.startK0s();
+  await node.pollFor(30);
+  node.state.meta.set("moved-in-boot", node.state.bootId);
+  apply.succeed();
+  await node.pollFor(30);
+  expect([node.listEvents().at(-1), node.site.evicted]).toEqual([expect.stringContaining("k0s now runs"), []]);
+});
+
 test("a worker that keeps its address restarts nothing", async () => {
   const node = await createRunningNode(WORKER);
   node.replaceRouter();
@@ -84,14 +98,15 @@ test("a worker that started at its new lease returns to the address that it keep
 });
 
 test.each([
-  ["role: single", "192.0.2.77", "192.0.2.77"],
-  ["role: single", "192.168.1.77", "192.168.1.77"],
-  ["role: controller+worker", "192.0.2.77", "192.0.2.50"],
-])("with a recorded lease and %s, the lease %s leads to the recorded address %s", async (head, lease, recorded) => {
+  ["a single node moves itself within its subnet", SINGLE, "192.0.2.50", "192.0.2.77", "192.0.2.77"],
+  ["a single node moves itself to another subnet", SINGLE, "192.0.2.50", "192.168.1.77", "192.168.1.77"],
+  ["a single node stays if its recorded address was no lease", SINGLE, "192.0.2.60", "192.0.2.77", "192.0.2.50"],
+  ["a controller never moves itself", "role: controller+worker", "192.0.2.50", "192.0.2.77", "192.0.2.50"],
+])("%s", async (_, head, oldLease, lease, recorded) => {
   const { fake, network, service, recorded: readRecorded } = createMovableNode(head, "", "192.0.2.50");
   const [paths, state] = [nodePaths(), service.state()];
   state.meta.set("in-service-at-ms", "1");
-  const own = { link: "eno1", mac: FAKE_INTERFACE_MACS.eno1, address: "192.0.2.50", prefix: 24 };
+  const own = { link: "eno1", mac: FAKE_INTERFACE_MACS.eno1, address: oldLease, prefix: 24 };
   await writeLeaseRecord(fake, paths, { ...own, members: [], isAlone: true });
   network.lease = `${lease}/24`;
   fake.put("/proc/net/fib_trie", "");

@@ -54,6 +54,14 @@ test("leaves a link without a carrier to the network check, and does not call th
   expect(listEvents()).toHaveLength(1);
 });
 
+test("probes from the address in the gateway's subnet, because a router may ignore any other", async () => {
+  const { lan, startDaemon, pollFor } = await createNodeWithProvenGateway();
+  const { gateway } = startDaemon();
+  lan.links.eno1.addresses = ["198.51.100.50/24", "192.0.2.50/24"];
+  lan.respond = (_, source) => (source === "192.0.2.50" ? [LAN_MACS.router] : []);
+  expect(await pollFor(gateway, 60)).toEqual([]);
+});
+
 test("keeps the fault while the link cannot be probed", async () => {
   const { host, gateway, pollFor } = await createNodeWithProvenGateway();
   await pollFor(gateway, 60);

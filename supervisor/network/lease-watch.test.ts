@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { waitForKeptAddress } from "../../provision/kept-address/order.ts";
 import { releaseKeptAddress } from "../../provision/kept-address/release.ts";
+import { beginOperation } from "../../state/runner.ts";
 import { putKubeletKubeconfig } from "../../test/support/fake-kubelet-files.ts";
 import {
   createLeasedNode,
@@ -54,6 +55,16 @@ test("keeps the address after a power loss, while the other member is still wait
   expect(node.listEvents()).toEqual([expect.stringMatching(/new address is 192\.168\.1\.11.*--move all/)]);
 });
 
+test("follows the lease of a member, and does not take its virtual IP for one", async () => {
+  const node = await createKeepingNode();
+  node.site.neighbours["192.168.1.100"] = SITE_MACS.member;
+  await node.pollFor(30);
+  expect((await node.readKept())?.members).toMatchObject([{ address: NEW_MEMBER }]);
+  node.site.neighbours = { "192.168.1.13": SITE_MACS.member };
+  await node.pollFor(30);
+  expect((await node.readKept())?.members).toMatchObject([{ address: "192.168.1.13" }]);
+});
+
 test("finds a member in a far part of a large subnet", async () => {
   const node = await createWorkingNode();
   node.replaceRouter();
@@ -63,22 +74,25 @@ test("finds a member in a far part of a large subnet", async () => {
   expect(node.listAddresses()).toEqual(BOTH);
 });
 
-test("learns a member of the mesh from the kernel, although the document has no endpoint for it", async () => {
+test.each([
+  [0, BOTH],
+  [3_600, [NEW_LEASE]],
+])("with a peer of the mesh whose last handshake was %d s ago, the node has %j", async (ageSeconds, addresses) => {
   const node = createLeasedNode(`${CONTROLLER}${MESH}`, { nodeIp: "10.9.0.1" });
   node.site.nodes = { n2: "10.9.0.2" };
-  const peer = [
-    "wg0",
-    KEY,
-    "(none)",
-    `${OLD_MEMBER}:51820`,
-    "10.9.0.2/32",
-    node.host.clock.nowMs() / 1_000,
-    1,
-    1,
-    "off",
-  ];
+  const handshake = node.host.clock.nowMs() / 1_000 - ageSeconds;
+  const peer = ["wg0", KEY, "(none)", `${OLD_MEMBER}:51820`, "10.9.0.2/32", handshake, 1, 1, "off"];
   node.host.programs.set("wg", () => `wg0\tprivate\tpublic\t51820\toff\n${peer.join("\t")}\n`);
   await node.pollFor(0);
+  node.replaceRouter();
+  await node.pollFor(0);
+  expect(node.listAddresses()).toEqual(addresses);
+});
+
+test("remembers a member that was off when the router was replaced", async () => {
+  const node = await createWorkingNode();
+  Object.assign(node.site, { neighbours: {}, areNodesReady: false });
+  await node.pollFor(30);
   node.replaceRouter();
   await node.pollFor(0);
   expect(node.listAddresses()).toEqual(BOTH);
@@ -119,6 +133,10 @@ describe("does not keep the address, and says why", () => {
       "no other member of its cluster responds on eth0",
       ({ site }) => (site.neighbours = { [OLD_MEMBER]: SITE_MACS.stranger, [NEW_MEMBER]: SITE_MACS.stranger }),
     ],
+    [
+      "no other member of its cluster responds on eth0",
+      ({ site }) => Object.assign(site, { neighbours: {}, staleNeighbours: site.neighbours }),
+    ],
     ["probing eth0 failed", failProgram("ping")],
     ["probing eth0 failed", failProgram("arping")],
     [
@@ -142,23 +160,41 @@ describe("does not keep the address, and says why", () => {
     expect(node.listProblems()).toMatchObject([{ code: "address-lost", cause: expect.stringContaining(reason) }]);
   });
 
-  test("if it never found out whether its cluster has other machines", async () => {
+  test.each<[string, (node: LeasedNode) => unknown]>([
+    ["its API server never responded", ({ site }) => (site.nodes = undefined)],
+    [
+      "only a router responded for the member's address",
+      ({ site }) => (site.neighbours[OLD_MEMBER] = SITE_MACS.router),
+    ],
+    [
+      "the other Node was down, so that a stranger may have had its address",
+      ({ site }) => (site.areNodesReady = false),
+    ],
+    [
+      "there was no other Node, but etcd did not list its members",
+      ({ site, apply }) => {
+        site.nodes = {};
+        apply("role: controller\n", RECORDED);
+      },
+    ],
+  ])("if %s", async (_, prepare) => {
     const node = createLeasedNode(CONTROLLER, RECORDED);
-    node.site.nodes = undefined;
+    prepare(node);
     await node.pollFor(0);
     node.replaceRouter();
     await node.pollFor(30);
     expect(node.listProblems()).toMatchObject([{ cause: expect.stringContaining("knows of no other member") }]);
   });
+});
 
-  test("if only a router responded for the member's address", async () => {
-    const node = createLeasedNode(CONTROLLER, RECORDED);
-    node.site.neighbours[OLD_MEMBER] = SITE_MACS.router;
-    await node.pollFor(0);
-    node.replaceRouter();
-    await node.pollFor(30);
-    expect(node.listProblems()).toMatchObject([{ cause: expect.stringContaining("knows of no other member") }]);
-  });
+test("never keeps a static address that an operator has replaced by a lease", async () => {
+  const node = createLeasedNode(CONTROLLER, RECORDED);
+  node.setAddresses([{ address: OLD_LEASE, isLease: false }]);
+  await node.pollFor(0);
+  node.setAddresses([]);
+  node.replaceRouter();
+  await node.pollFor(30);
+  expect(node.listAddresses()).toEqual([NEW_LEASE]);
 });
 
 test.each<[string, (node: LeasedNode) => unknown]>([
@@ -171,6 +207,7 @@ test.each<[string, (node: LeasedNode) => unknown]>([
       return recordMoveToNewMachine(host, paths);
     },
   ],
+  ["a node during an apply", (node) => beginOperation({ ...node, version: "1" }, "apply", { kind: "local" })],
   ["a rehearsal", ({ state }) => state.meta.set("restored", JSON.stringify({ rehearsal: {} }))],
   ["a node that an operator has moved", ({ apply }) => apply(CONTROLLER, { nodeIp: NEW_LEASE })],
 ])("never keeps the address of %s", async (_, change) => {

@@ -125,7 +125,7 @@ export function createLeaseWatcher(watch: LeaseWatchDependencies): CheckWatcher 
     });
     if (unmet === undefined) {
       await keep(change, members);
-      await reorder(change, "last");
+      await reorder(change);
       return [];
     }
     const isRecorded = listRecordedLinkAddresses(node).includes(record.address);
@@ -137,11 +137,10 @@ export function createLeaseWatcher(watch: LeaseWatchDependencies): CheckWatcher 
     return [describeUnmetCondition(record, lease.address, unmet, isRecorded)];
   }
 
-  /** `position` is given if the address has only just been added, so that the link in `change` does not have it yet. */
-  async function reorder({ node, record, lease }: SubnetChange, position?: "last"): Promise<void> {
+  async function reorder({ node, record, lease }: SubnetChange): Promise<void> {
     const wanted = await findWantedPosition(host, node, record, lease.link);
     if (wanted === undefined) reorderAttempts = 0;
-    if (wanted === undefined || wanted === position || reorderAttempts++ >= MAX_REORDER_ATTEMPTS) return;
+    if (wanted === undefined || reorderAttempts++ >= MAX_REORDER_ATTEMPTS) return;
     if (wanted === "first") return check(await moveLeaseBehindKeptAddress(host, lease.link.name));
     check(await removeKeptAddress(host, record));
     check(await addKeptAddress(host, record, lease.link.name));
@@ -150,8 +149,8 @@ export function createLeaseWatcher(watch: LeaseWatchDependencies): CheckWatcher 
   async function maintain(change: SubnetChange, known: readonly Neighbour[]): Promise<void> {
     const { record, lease } = change;
     await reorder(change);
-    const isComplete = known.length >= record.members.length;
-    const members = isComplete ? known : mergeMembers(known, await sweeper.sweepIfDue(record, lease));
+    // cctl looks for a worker at the lease in this list, and leases change.
+    const members = record.members.length === 0 ? [] : mergeMembers(known, await sweeper.sweepIfDue(record, lease));
     await save({ ...record, link: lease.link.name, kept: { lease: lease.address, members } }, record);
   }
 
@@ -243,6 +242,8 @@ export function createLeaseWatcher(watch: LeaseWatchDependencies): CheckWatcher 
 const isSameSubnet = (lease: LinkLease, record: LeaseRecord): boolean =>
   ipRangesOverlap(formatCidr(lease), formatCidr(record));
 
-const mergeMembers = (known: readonly Neighbour[], found: readonly Neighbour[]): readonly Neighbour[] => [
-  ...new Map([...known, ...found].map((member) => [member.mac, member])).values(),
-];
+/** A member stays at its known address while it responds there, because it may also hold a virtual IP. */
+function mergeMembers(known: readonly Neighbour[], found: readonly Neighbour[]): readonly Neighbour[] {
+  const confirmed = found.filter((member) => known.some((each) => isSameJson(each, member)));
+  return [...new Map([...known, ...found, ...confirmed].map((member) => [member.mac, member])).values()];
+}

@@ -32,6 +32,9 @@ interface FakeSite {
   routed: readonly string[];
   /** Maps the name of each other Node to its address. The API server does not respond while it is undefined. */
   nodes: Record<string, string> | undefined;
+  areNodesReady: boolean;
+  /** The entries of the kernel's neighbour table whose machines have left. */
+  staleNeighbours: Record<string, string>;
   hostNetworkPods: readonly object[];
   readonly evicted: string[];
 }
@@ -44,6 +47,8 @@ export function createLeasedNode(text: string, recorded: RecordedNodeIps = {}) {
     neighbours: { "192.0.2.1": SITE_MACS.router, [OLD_MEMBER]: SITE_MACS.member },
     routed: [],
     nodes: { n2: OLD_MEMBER },
+    areNodesReady: true,
+    staleNeighbours: {},
     hostNetworkPods: [],
     evicted: [],
   };
@@ -59,7 +64,8 @@ export function createLeasedNode(text: string, recorded: RecordedNodeIps = {}) {
       setAddresses(verb === "delete" ? others : [...others, { address, isLease: false }]);
     }
     if (argv.includes("-batch")) swept = stdin.match(/[\d.]{7,}/g) ?? [];
-    if (argv.includes("neighbour")) return swept.map((dst) => ({ dst, lladdr: site.neighbours[dst] }));
+    if (argv.includes("neighbour"))
+      return swept.map((dst) => ({ dst, lladdr: site.neighbours[dst] ?? site.staleNeighbours[dst] }));
     if (argv.includes("-4"))
       return leases.map(({ address }) => ({ dst: "default", dev: "eth0", gateway: address.replace(/\d+$/, "1") }));
     if (!argv.includes("addr")) return [];
@@ -75,7 +81,10 @@ export function createLeasedNode(text: string, recorded: RecordedNodeIps = {}) {
   function respond(path: string): unknown {
     const toNode = (name: string, address: string | undefined): object => ({
       metadata: { name },
-      status: { addresses: [{ type: "InternalIP", address }], conditions: [{ type: "Ready", status: "True" }] },
+      status: {
+        addresses: [{ type: "InternalIP", address }],
+        conditions: [{ type: "Ready", status: site.areNodesReady ? "True" : "Unknown" }],
+      },
     });
     if (path.endsWith("/eviction")) site.evicted.push(path.split("/").at(-2) ?? "");
     if (path.endsWith("/pods")) return { items: site.hostNetworkPods };
