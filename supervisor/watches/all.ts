@@ -15,6 +15,7 @@ import { createDnsWatcher } from "../network/dns-watch.ts";
 import { createCachedNetworkReader } from "../network/cached-network.ts";
 import { createAddressConflictWatcher } from "../network/conflict-watch.ts";
 import { createControllerReachabilityWatcher } from "../network/controller-watch.ts";
+import { createEtcdSourceWatcher } from "../network/etcd-source-watch.ts";
 import { createLinkFlapWatcher } from "../network/flap-watch.ts";
 import { createGatewayWatcher } from "../network/gateway-watch.ts";
 import { createLeaseFollower } from "../network/follow-lease-watch.ts";
@@ -173,6 +174,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       lastAddressPath: `${paths.stateDir}/state/k0s-address.json`,
       pollLease: network.lease.round,
     }),
+    etcdSource: createEtcdSourceWatcher({ ...ports("etcd-source.json"), ...site, mayHavePeers }),
     space,
     diskWrites: createDiskWriteWatcher({ ...ports("disk-writes.json"), document: inServiceDocument }),
     missingVolumes: createMissingVolumeWatcher({ host, state, emit, document, node }),

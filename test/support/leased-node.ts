@@ -37,6 +37,7 @@ interface FakeSite {
   staleNeighbours: Record<string, string>;
   hostNetworkPods: readonly object[];
   readonly evicted: string[];
+  readonly nftScripts: string[];
 }
 
 export function createLeasedNode(text: string, recorded: RecordedNodeIps = {}) {
@@ -51,6 +52,7 @@ export function createLeasedNode(text: string, recorded: RecordedNodeIps = {}) {
     staleNeighbours: {},
     hostNetworkPods: [],
     evicted: [],
+    nftScripts: [],
   };
   const listAddresses = (): readonly string[] => site.addresses.map(({ address }) => address);
   let swept: readonly string[] = [];
@@ -101,6 +103,10 @@ export function createLeasedNode(text: string, recorded: RecordedNodeIps = {}) {
       },
       ping: ({ argv }) => ({ exitCode: site.routed.includes(argv.at(-1) ?? "") ? 0 : 1 }),
       systemctl: () => "",
+      nft({ stdinText }) {
+        site.nftScripts.push(stdinText);
+        return "";
+      },
       networkctl() {
         setAddresses(site.addresses.toSorted((a, b) => Number(a.isLease) - Number(b.isLease)));
         return "";
@@ -169,6 +175,7 @@ export function createLeasedNode(text: string, recorded: RecordedNodeIps = {}) {
       for (let elapsed = 0; elapsed <= seconds; elapsed += 10) {
         await watches.lease.round();
         await watches.followLease.round();
+        await watches.etcdSource.round();
         await host.clock.sleep(10_000);
       }
     },
