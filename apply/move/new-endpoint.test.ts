@@ -101,6 +101,8 @@ describe("a controller", () => {
     const dryRun = () => one.follow(withVip(VIP), {}, { isDryRun: true });
     expect(errorOf(await dryRun())).toContain(`${VIP} is already in use by the machine 52:54:00:00:00:fe`);
     one.reachableHosts.push(VIP);
+    // The virtual IP's holder passes the connection on to a controller that has not moved yet.
+    one.unnamedHosts.push(VIP);
     expect(await dryRun()).toMatchObject({ answer: { status: "planned" } });
   });
 

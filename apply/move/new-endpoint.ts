@@ -7,6 +7,8 @@ import { parseIp } from "../../config/ip.ts";
 import { changesVirtualIp, isSameHost } from "../../diff/growth.ts";
 import { getVirtualIp, overlayNodeAddress } from "../../k0s/addresses.ts";
 import { hasNodeLocalLb } from "../../k0s/balancer.ts";
+import { requestWithKubeconfig } from "../../k0s/membership/query.ts";
+import { ADMIN_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -14,7 +16,6 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { findVrrpLinkInUse, isInVirtualIpSubnet } from "../../provision/machine/addresses.ts";
 import { findAddressChosenByK0s } from "../../provision/network/lint.ts";
 import type { FileEdit } from "../file-edit.ts";
-import { explainEndpointUnusable } from "../grow/complete.ts";
 import { growthToFieldChanges } from "../grow/plan.ts";
 import { switchKubeletServer } from "../kubelet-server.ts";
 import type { PreparedMode } from "../mode.ts";
@@ -116,9 +117,18 @@ async function prepareController(host: Host, input: ClusterMoveInput, move: Addr
   return ok({ endpoint: apiHost, edits, isUsedByPods: !proposal.ha.enabled });
 }
 
+/**
+ * The holder of the virtual IP passes each connection on to any API server. One that has not moved yet lacks that address
+ * in its certificate, and one that has just moved may not be ready, so only the cluster's CA is checked.
+ */
+async function isOwnClusterAt(host: Host, serverHost: string): Promise<boolean> {
+  const request = { timeoutMs: 10_000, serverHost, acceptsAnyName: true } as const;
+  return (await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, "/readyz", request))?.ok === true;
+}
+
 /** A controller that has moved before this one may already hold the new virtual IP. */
 async function checkVirtualIp(host: Host, input: ClusterMoveInput): Promise<Result<void, AppError>> {
-  const { running, proposal, vrrpInterface, hostname } = input;
+  const { running, proposal, vrrpInterface } = input;
   const vip = getVirtualIp(proposal.ha);
   if (vip === undefined) return ok(undefined);
   const link = findVrrpLinkInUse(proposal, vrrpInterface, predictNetworkAfterMove(input));
@@ -134,9 +144,7 @@ async function checkVirtualIp(host: Host, input: ClusterMoveInput): Promise<Resu
   const owners = await probeAddressOwners(host, { device: link.name, address: vip });
   if (owners === undefined)
     return fail("network", `failed to check whether ${vip} is free on ${link.name}`, { hint: "try again" });
-  const isOurs = async (): Promise<boolean> =>
-    (await explainEndpointUnusable(host, { ...proposal, hostname, endpoint: vip })) === undefined;
-  if (owners.length === 0 || (await isOurs())) return ok(undefined);
+  if (owners.length === 0 || (await isOwnClusterAt(host, vip))) return ok(undefined);
   return refuseMove(
     `the new virtual IP ${vip} is already in use by the machine ${owners.join(", ")}`,
     "choose a free address outside the DHCP server's range; if that machine is a controller that is starting, try again",

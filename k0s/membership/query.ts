@@ -36,7 +36,7 @@ const MAX_POD_PAGES = 150;
 type ApiResponse = Awaited<ReturnType<HttpClient>>;
 interface KubeconfigRequest extends Pick<
   HttpRequest,
-  "timeoutMs" | "post" | "isPatch" | "headers" | "take" | "signal"
+  "timeoutMs" | "post" | "isPatch" | "headers" | "take" | "signal" | "acceptsAnyName"
 > {
   readonly maxBytes?: number;
   readonly serverHost?: string;

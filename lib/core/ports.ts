@@ -249,6 +249,8 @@ export interface HttpRequest extends OutboundSettings {
   readonly maxBytes: number;
   /** If set, only the certificates in `trust` are trusted, not the system's. */
   readonly isTrustExclusive?: true;
+  /** If set together with `isTrustExclusive`, the server's certificate need not name the URL's host. */
+  readonly acceptsAnyName?: true;
   /** The client certificate and key for mutual TLS, in PEM. */
   readonly identity?: { readonly certificate: string; readonly privateKey: Secret };
   /** A JSON body. It makes the request a POST, which is never redirected. */

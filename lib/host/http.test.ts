@@ -132,6 +132,15 @@ test("errors never include a URL's query or password", async () => {
   expect(JSON.stringify(await get("s3cret"))).not.toContain("s3cret");
 });
 
+test("acceptsAnyName skips the check of the server's name, but not that of its issuer", async () => {
+  const stranger = await createLegacyServerCertificate({ hostname: "other", nowMs: Date.now(), random: realRandom });
+  const url = serve(stranger);
+  const exclusive = { trust: stranger.certificate, isTrustExclusive: true } as const;
+  expect(await get(url, { ...exclusive, acceptsAnyName: true })).toMatchObject({ status: 200 });
+  expect(await get(url, exclusive)).toMatchObject({ code: "tls" });
+  expect(await get(https, { ...exclusive, acceptsAnyName: true })).toMatchObject({ code: "tls" });
+});
+
 test("does not follow a redirect for a POST", async () => {
   const from = seen.length;
   const request = {

@@ -130,11 +130,16 @@ async function fetchOnce(
 }
 
 function sendWithRequestedTrust(
-  { isPinned, isTrustExclusive, trust }: HttpRequest,
+  { isPinned, isTrustExclusive, acceptsAnyName, trust }: HttpRequest,
   send: (tls: FetchTlsOptions) => Promise<Response>,
 ): Promise<Response> {
   if (isPinned === true) return send({ rejectUnauthorized: false });
-  if (isTrustExclusive === true && trust !== undefined) return send({ rejectUnauthorized: true, ca: [trust] });
+  if (isTrustExclusive === true && trust !== undefined)
+    return send({
+      rejectUnauthorized: true,
+      ca: [trust],
+      ...(acceptsAnyName && { checkServerIdentity: () => undefined }),
+    });
   return fetchWithTrust(trust, send);
 }
 

@@ -33,6 +33,8 @@ export interface AddressChangeFixture {
   readonly node: { address: string | undefined; isStuck: boolean };
   /** The hosts at which the cluster's API server responds. */
   readonly reachableHosts: string[];
+  /** The hosts that the API server's certificate does not name. */
+  readonly unnamedHosts: string[];
   readonly etcd: {
     /** The peer URL that this node has set for its own member. */
     peerUrl: string;
@@ -87,6 +89,7 @@ export function prepareAddressChange(
     unitPath,
     node: { address, isStuck: false },
     reachableHosts: ["localhost"],
+    unnamedHosts: [],
     etcd: { peerUrl: `https://${address}:2380` },
   };
   const running = fake.unitTable.get("k0scontroller.service");
@@ -101,11 +104,12 @@ export function prepareAddressChange(
     fake.unitTable.set(`corium-address@${each}.service`, { ...running, activeState: "inactive", isEnabled: false });
   }
   k0s.kube = fakeKube("n1");
-  fake.setHttp(async ({ url, post = "{}" }) => {
+  fake.setHttp(async ({ url, post = "{}", acceptsAnyName }) => {
     const respond = (json: object) => ok({ status: 200, url, body: new TextEncoder().encode(JSON.stringify(json)) });
     const { hostname, port } = new URL(url);
     if (port === "6443") {
       if (!fixture.reachableHosts.includes(hostname)) return fail("refused", "connection refused");
+      if (fixture.unnamedHosts.includes(hostname) && acceptsAnyName !== true) return fail("tls", "wrong name");
       const isMoved = async () => k0s.controlPlane.peerUrls?.get(baseline.hostname) !== `https://${address}:2380`;
       const hasRestarted = fixture.node.address !== address && k0s.poison === undefined;
       if (fixture.etcd.needsSnapshot === true && hasRestarted) await until("the member has a new peer URL", isMoved);
