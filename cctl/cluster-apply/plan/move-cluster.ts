@@ -44,8 +44,9 @@ export function moveCluster(snapshot: ClusterSnapshot): { phases: readonly Apply
   );
   const switching = listMoving(snapshot, (one) => renderSwitch(snapshot, one)).filter(({ move }) => move.request);
   const switches: readonly ApplyPhase[] = [
-    backUpBeforeMove(machines, switching),
+    // An opening at the console lasts only 15 minutes, which a backup may take.
     openFirewalls(snapshot),
+    backUpBeforeMove(machines, switching),
     { ...toMovePhase(switching), steps: describeSwitches(switching) },
   ];
   const later = (phases: readonly ApplyPhase[]): readonly string[] => [
@@ -132,7 +133,8 @@ const MOVE_PHASES: ReadonlySet<ApplyPhase["kind"]> = new Set([
   "rolling-change",
   "release-address",
 ] as const);
-const MOVED_FIELD = /^(?:address|endpoint|links|dns|node\.addresses|api\.listen|firewall|ha\.unicastPeers|wireguard)\b/;
+const MOVED_FIELD =
+  /^(?:address|endpoint|links|dns|node\.addresses|api\.(?:listen|allowFrom)|firewall|ha\.unicastPeers|wireguard)\b/;
 
 /** Returns true if the plan has only steps of the move that the operator has agreed to. Any other change is shown first. */
 export function continuesClusterMove(plan: ClusterPlan, agreed: ClusterPlan | undefined): boolean {

@@ -16,6 +16,10 @@ const SWITCHED_FIELDS: readonly DocumentFieldPath[] = [
   ["ha", "unicastPeers"],
   ["node", "addresses"],
 ];
+const OPERATOR_FIELDS: readonly DocumentFieldPath[] = [
+  ["firewall", "operators"],
+  ["api", "allowFrom"],
+];
 /** Tells a later run that the links have addresses of the old subnet, on which other machines may still depend. */
 const UNFINISHED_MOVE_COMMENT = "# The cluster is moving. To finish: cctl cluster apply -f FILE --move all\n";
 
@@ -42,14 +46,28 @@ const listAddressesDuringMove = ({ facts, current, document }: PlannedMachine): 
   getVirtualIp(document.ha),
 ];
 
+/** cctl is in the new subnet, and an opening at the console does not outlast the move's reboots. */
+function admitNewOperators(running: string, { text: wanted, document }: PlannedMachine): string {
+  const [before, after] = [parseText(running), parseText(wanted)];
+  const start = document.firewall === undefined ? copyFields(wanted, running, [["firewall"]]) : running;
+  return OPERATOR_FIELDS.reduce((text, path) => {
+    const [old, next] = [getValueAtPath(before, path), getValueAtPath(after, path)];
+    if (old === undefined) return text;
+    if (next === undefined) return copyFields(wanted, text, [path]);
+    const both = [...new Set([old, next].flat())];
+    return both.length === [old].flat().length ? text : withField(text, path, both);
+  }, start);
+}
+
 /** Returns the node's running document, with the new addresses of the other machines among its firewall's members. */
-export function admitNewAddresses({ machines, request }: ClusterSnapshot, { label, current }: PlannedMachine): string {
-  const { text = "", document } = current ?? {};
-  if (document?.firewall === undefined) return text;
+export function admitNewAddresses({ machines, request }: ClusterSnapshot, one: PlannedMachine): string {
+  const { text: running = "", document } = one.current ?? {};
+  const text = request.movesAll ? admitNewOperators(running, one) : running;
+  if (document?.firewall === undefined || (request.movesAll && one.document.firewall === undefined)) return text;
   const { members = [] } = document.firewall;
   const added = machines
     .flatMap(({ move, ...other }) =>
-      other.label === label
+      other.label === one.label
         ? []
         : [move && (move.to ?? move.place.host), ...(request.movesAll ? listAddressesDuringMove(other) : [])],
     )
@@ -109,19 +127,9 @@ export function renderSecondAddress(snapshot: ClusterSnapshot, one: PlannedMachi
     const { gateway: _, ...withoutGateway } = writtenLinks(runningText)[at] as { readonly gateway?: unknown };
     return turnsToDhcp(link, wanted) ? { ...withoutGateway, dhcp4: true } : (writtenLinks(runningText)[at] ?? []);
   });
-  const text = copyFields(one.text, admitOperators(admitNewAddresses(snapshot, one), one), [
-    ["dns"],
-    ["api", "listen"],
-  ]);
+  const text = copyFields(one.text, admitNewAddresses(snapshot, one), [["dns"], ["api", "listen"]]);
   const linked = withField(text, ["links"], [...listed, ...unlisted]);
   return isMoveUnfinished(linked) ? linked : `${UNFINISHED_MOVE_COMMENT}${linked}`;
-}
-
-/** cctl confirms the second address from the new subnet. */
-function admitOperators(text: string, { current, document }: PlannedMachine): string {
-  const [before, after] = [current?.document.firewall?.operators, document.firewall?.operators];
-  if (before === undefined || after === undefined) return text;
-  return withField(text, ["firewall", "operators"], [...new Set([...before, ...after])]);
 }
 
 export const isMoveUnfinished = (text: string): boolean => text.includes(UNFINISHED_MOVE_COMMENT);
