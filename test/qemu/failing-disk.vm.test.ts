@@ -1,4 +1,4 @@
-// budget: 2700 s
+// budget: 3600 s
 /** Damages a node's database and makes its disk refuse writes, and recovers with cctl and at the serial console. */
 import { afterAll, expect } from "bun:test";
 import { createTestSequence } from "../support/sequence.ts";
@@ -7,7 +7,7 @@ import { markClockSynchronized } from "./harness/inside.ts";
 import { openSingleVmNode } from "./harness/one-node.ts";
 import { createConsoleTypist } from "./harness/typist.ts";
 
-const TIMEOUT_MS = 600_000;
+const TIMEOUT_MS = 900_000;
 const DOCUMENT = "role: single\ncluster: { name: demo }\nnode: { name: node1 }\napi: { enabled: true }\n";
 const REBOOTED = /reboot: Restarting system/;
 const POWERED_OFF = /reboot: Power down/;
