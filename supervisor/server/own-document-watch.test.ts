@@ -4,6 +4,7 @@ import { realRandom } from "../../lib/host/random.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { until } from "../../sandbox/until.ts";
 import type { NodeStateStore } from "../../state/open.ts";
+import { createSqliteError } from "../../state/sqlite.ts";
 import { findNodeDocument, readApiAccessSettings } from "../node/own-document.ts";
 import { isAwaitingClaimAfterReKey, unpinOperatorCa } from "../node/re-key.ts";
 import type { FakeApi } from "../../test/support/fake-api.ts";
@@ -119,4 +120,24 @@ test("a disabled API stays disabled after the CA in the node's join token has ex
   fake.setNow(Date.UTC(2040, 0, 1));
   const own = await findNodeDocument({ host: fake, paths: services.paths, state });
   expect(await readApiAccessSettings(fake, own, { isClaimed: true })).toMatchObject({ isEnabled: false });
+});
+
+test("the daemon of a claimed node goes on when its database can no longer be read", async () => {
+  const api = await fakeApi();
+  const { enrollment: _, ...services } = api.services;
+  const stopping = new AbortController();
+  const failToRead = (): never => {
+    throw createSqliteError("SQLITE_IOERR_READ", "disk I/O error");
+  };
+  const { baseline, operations } = api.state;
+  const state = {
+    ...api.state,
+    baseline: { ...baseline, get: failToRead },
+    operations: { ...operations, running: failToRead },
+  };
+  const ports = { services, state, mode: undefined, findOwn: services.config.findOwn, emit: () => {} };
+  const ended = watchDocumentApiSettings({ ...ports, signal: stopping.signal });
+  await Promise.race([ended, letTimePass(api)]);
+  stopping.abort();
+  expect(await ended).toBe(false);
 });

@@ -68,15 +68,16 @@ export async function watchDocumentApiSettings({
       if (services.stateProblem === undefined && (await isClockSynced(host)))
         raiseTimeFloor(state, host.clock.nowMs(), emit);
     }
-    await host.clock.sleep(isClaimable || state.operations.running() !== undefined ? POLL_MS : IDLE_POLL_MS, signal);
+    const isBusy = falseIfUnreadable(() => state.operations.running() !== undefined);
+    await host.clock.sleep(isClaimable || isBusy ? POLL_MS : IDLE_POLL_MS, signal);
     waitedMs += POLL_MS;
-    if (isTurnedOff()) {
+    if (falseIfUnreadable(isTurnedOff)) {
       await host.clock.sleep(RESPONSE_GRACE_MS, signal);
       return true;
     }
     // Once the node is claimed, even by bootstrap, the claim code is removed from the consoles.
-    const isMember = state.baseline.get() !== undefined && !isAwaitingClaimAfterReKey(state);
-    if (isClaimable && (state.claim.get() !== undefined || isMember)) {
+    const isMember = (): boolean => state.baseline.get() !== undefined && !isAwaitingClaimAfterReKey(state);
+    if (isClaimable && (state.claim.get() !== undefined || isMember())) {
       await enrollment?.close();
       isClaimable = false;
     }
@@ -94,6 +95,16 @@ export async function watchDocumentApiSettings({
     }
   }
   return false;
+}
+
+/** An exception here would end the daemon, which cannot start again on a filesystem that has shut down. */
+function falseIfUnreadable(read: () => boolean): boolean {
+  try {
+    return read();
+  } catch (thrown) {
+    if (!isSqliteError(thrown)) throw thrown;
+    return false;
+  }
 }
 
 /** If the disk is full, the time floor stays unchanged until the next hourly attempt. */

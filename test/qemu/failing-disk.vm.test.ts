@@ -10,14 +10,13 @@ import { createConsoleTypist } from "./harness/typist.ts";
 const TIMEOUT_MS = 900_000;
 const DOCUMENT = "role: single\ncluster: { name: demo }\nnode: { name: node1 }\napi: { enabled: true }\n";
 const REBOOTED = /reboot: Restarting system/;
-const POWERED_OFF = /reboot: Power down/;
 const CLUSTER_DATA = "cat /var/lib/k0s/orders; sha256sum /var/lib/k0s/pki/ca.crt";
 
 /** Stopping the daemon empties the write-ahead log, which could otherwise hide the page. */
 const DAMAGE_DATABASE = `systemctl stop corium-apid
 dd if=/dev/urandom of=/var/lib/corium/corium.db bs=4096 seek=5 count=1 conv=notrunc,fsync`;
 
-/** ext4 does the same after an I/O error. */
+/** ext4 does the same after an I/O error. Linux 6.12 then refuses reads too. */
 const ABORT_FILESYSTEMS = `sync
 for point in /var/lib/corium /var; do mount -o remount,errors=remount-ro $point; mount -o remount,abort $point; done
 ! touch /var/lib/corium/probe && ! touch /var/probe`;
@@ -41,12 +40,6 @@ async function waitForReboot(screen: RegExp): Promise<void> {
 
 const waitUntilHealthy = (): Promise<boolean> =>
   node.until("a healthy node", async () => (await node.operator.status("node1"))?.health.verdict === "healthy");
-
-async function pressPower(key: "r" | "s"): Promise<void> {
-  await type("p", /r, s, or q to go back:/);
-  await type(key, /type: node1/);
-  await type("node1", /the machine is (rebooting|shutting down)/);
-}
 
 const step = createTestSequence(2 * TIMEOUT_MS);
 let clusterData = "";
@@ -74,29 +67,11 @@ step("the console restores the copy, and the node keeps its owner and its cluste
   await type("k", /the node's database is not damaged/);
 });
 
-step("a node whose disk refuses writes serves its status and logs, and cctl reboots it", async () => {
+step("the console reboots a node whose filesystems have been aborted", async () => {
   await run(ABORT_FILESYSTEMS);
-  await waitForStatus(/\/var\/lib\/corium does not accept writes/);
-  expect(await cctl("logs", "node1", "--unit", "corium-apid")).toContain("listening on port");
-  node.console.skip();
-  await cctl("reboot", "node1", "--yes");
-  await waitForReboot(/phase: in-service/);
-  await waitUntilHealthy();
-});
-
-step("cctl shuts such a node down", async () => {
-  await run(ABORT_FILESYSTEMS);
-  node.console.skip();
-  await cctl("shutdown", "node1", "--yes");
-  await node.console.expect(POWERED_OFF, TIMEOUT_MS);
-  await node.cut();
-  await node.switchOn();
-});
-
-step("its daemon can restart, and the console reboots it", async () => {
-  await run(`${ABORT_FILESYSTEMS}\nsystemctl restart corium-apid`);
-  await waitForStatus(/unhealthy/);
-  await pressPower("r");
+  await type("p", /r, s, or q to go back:/);
+  await type("r", /type: node1/);
+  await type("node1", /sending the request/);
   await waitForReboot(/phase: in-service/);
   await waitUntilHealthy();
 });
