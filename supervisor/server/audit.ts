@@ -87,7 +87,7 @@ function auditFailure(
 
 export function exceptionToResponse(thrown: unknown): ErrorResponse {
   if (isSqliteError(thrown)) {
-    return problem(503, `${describeDatabaseError(thrown)}`, { reason: "state" });
+    return problem(503, describeDatabaseError(thrown), { reason: "state" });
   }
   return logExceptionAs500(thrown);
 }
