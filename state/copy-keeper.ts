@@ -56,14 +56,14 @@ export function readUsableCopy(databasePath: string): DatabaseCopy | undefined {
   return existsSync(resetIntent) || existsSync(resetErasing) ? undefined : readCurrentCopy(databasePath);
 }
 
-/** Throws SQLite's error if the database is damaged. The caller must hold the write lock. Returns true if both match. */
-function compareWithCopy(databasePath: string): boolean {
+/** Throws SQLite's error if the database is damaged. The caller must hold the write lock. Returns the copy if both match. */
+function compareWithCopy(databasePath: string): DatabaseCopy | undefined {
   const copy = readCurrentCopy(databasePath);
-  if (copy === undefined) return false;
+  if (copy === undefined) return undefined;
   const committed = readCommittedRows(databasePath);
-  if (JSON.stringify(committed) === JSON.stringify(copy)) return true;
+  if (JSON.stringify(committed) === JSON.stringify(copy)) return copy;
   // The database is ahead if a commit that had failed was found complete after a power loss.
-  if (generationOf(committed) > generationOf(copy)) return false;
+  if (generationOf(committed) > generationOf(copy)) return undefined;
   throw createSqliteError("SQLITE_CORRUPT", "it has lost or changed records that its copy holds");
 }
 
@@ -79,9 +79,9 @@ function readCommittedRows(databasePath: string): DatabaseCopy {
   }
 }
 
-function writeCopy(databasePath: string): void {
+function writeCopy(databasePath: string): DatabaseCopy | undefined {
   const copy = readCommittedRows(databasePath);
-  if (findMetaValue(copy, "in-service-at-ms") === undefined) return;
+  if (findMetaValue(copy, "in-service-at-ms") === undefined) return undefined;
   const path = companionPath(databasePath, "copy");
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   writeFileSync(`${path}.tmp`, formatDatabaseCopy(copy), { mode: 0o600 });
@@ -89,6 +89,7 @@ function writeCopy(databasePath: string): void {
   renameSync(`${path}.tmp`, path);
   syncPath(dirname(path));
   chmodSync(databasePath, COPY_KEPT_MODE);
+  return copy;
 }
 
 /** Never call this for an open database: closing any descriptor of a file releases the process's locks on it. */
@@ -150,13 +151,28 @@ export interface CopyKeeper {
   readonly verify: () => void;
   /** Writes the copy now if a change has deleted it. */
   readonly flush: () => void;
+  /** Returns the copy from memory, unless any process has changed the database since. It reads no file while that holds. */
+  readonly recall: () => DatabaseCopy | undefined;
 }
 
 export function createCopyKeeper(database: Database): CopyKeeper {
   const path = database.name;
   const deleteCopy = createCopyDeleter(path);
   let isDue = false;
-  const update = database.transaction(() => compareWithCopy(path) || writeCopy(path));
+  let remembered: { readonly copy: DatabaseCopy | undefined; readonly version: unknown } | undefined;
+  /** The version changes with each commit of another connection. */
+  const readVersion = database.prepare("PRAGMA data_version").pluck();
+  const update = database.transaction(() => {
+    remembered = { copy: compareWithCopy(path) ?? writeCopy(path), version: readVersion.get() };
+  });
+
+  function recall(): DatabaseCopy | undefined {
+    const version = readVersion.get();
+    // The file is current or absent, whichever process has made the change.
+    if (remembered?.copy === undefined || remembered.version !== version)
+      remembered = { copy: readCurrentCopy(path), version };
+    return remembered?.copy;
+  }
 
   function verify(): void {
     try {
@@ -181,6 +197,7 @@ export function createCopyKeeper(database: Database): CopyKeeper {
   database.function("delete_copy", () => {
     compareWithCopy(path);
     deleteCopy(isDue);
+    remembered = undefined;
     // Transactions are synchronous, so this runs after the commit or the rollback, and before any response is sent.
     if (!isDue) queueMicrotask(flush);
     isDue = true;
@@ -188,7 +205,7 @@ export function createCopyKeeper(database: Database): CopyKeeper {
   });
   const sql = `SELECT delete_copy(); INSERT INTO meta (key, value) VALUES ('${GENERATION_KEY}', '1')
     ON CONFLICT (key) DO UPDATE SET value = CAST(value + 1 AS TEXT);`;
-  return { watchTables: () => createChangeTriggers(database, sql), verify, flush };
+  return { watchTables: () => createChangeTriggers(database, sql), verify, flush, recall };
 }
 
 /** Makes every change through a reset's connection delete the copy, without writing a new one. */

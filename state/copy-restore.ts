@@ -8,23 +8,18 @@ import { type Result, err, ok } from "../lib/core/result.ts";
 import { type DatabaseCopy, loadDatabaseCopy } from "./copy-format.ts";
 import { companionPath, readUsableCopy, syncPath } from "./copy-keeper.ts";
 import { RESTORE_COPY_HINT } from "./model.ts";
-import { type NodeStateStore, createStateStore, openState } from "./open.ts";
+import { type NodeStateStore, createStateStore, openCopyInMemory, openState } from "./open.ts";
 import { COPY_KEPT_MODE, openDatabase } from "./sqlite.ts";
 
 type StatePaths = Pick<NodePaths, "database" | "marker">;
 
 /**
  * Loads the copy into memory, for a daemon that cannot open the database. It then still knows its operators and its
- * document. Every write fails, so that nothing appears to be recorded.
+ * document.
  */
 export function openCopyReadOnly({ database: path }: Pick<NodePaths, "database">): NodeStateStore | undefined {
   const copy = readUsableCopy(path);
-  if (copy === undefined) return undefined;
-  const database = openDatabase(":memory:");
-  loadDatabaseCopy(database, copy);
-  const state = createStateStore(database);
-  state.setReadOnly(true);
-  return state;
+  return copy && openCopyInMemory(copy);
 }
 
 /** Returns the copy if the database is damaged and the copy is current. Otherwise the error says why not. */

@@ -13,6 +13,7 @@ import { createConfigBaselineRepository } from "./baseline.ts";
 import { recordBlankReset } from "./blank-reset.ts";
 import type { NodeClaimRepository } from "./claim.ts";
 import { createNodeClaimRepository } from "./claim.ts";
+import { type DatabaseCopy, loadDatabaseCopy } from "./copy-format.ts";
 import { createCopyKeeper, readUsableCopy } from "./copy-keeper.ts";
 import type { DocumentRepository } from "./documents.ts";
 import { createDocumentRepository } from "./documents.ts";
@@ -38,6 +39,7 @@ import {
   type HistoryRetentionLimits,
   createHistoryPruner,
 } from "./prune.ts";
+import { withReadFallback } from "./read-fallback.ts";
 import type { DiskReplacementRepository } from "./replacements.ts";
 import { createDiskReplacementRepository } from "./replacements.ts";
 import { createHistorySizeBound, shrinkDatabaseIfMostlyUnused } from "./size-bound.ts";
@@ -125,7 +127,11 @@ function openVerifiedState(paths: Pick<NodePaths, "database">): NodeStateStore {
     copy.verify();
     const state = createStateStore(database);
     return {
-      ...state,
+      ...withReadFallback(state, {
+        recall: copy.recall,
+        isInTransaction: () => database.inTransaction,
+        open: openCopyInMemory,
+      }),
       check() {
         try {
           copy.verify();
@@ -144,6 +150,15 @@ function openVerifiedState(paths: Pick<NodePaths, "database">): NodeStateStore {
     database.close();
     throw thrown;
   }
+}
+
+/** Every write to the returned state fails, so that nothing appears to be recorded. */
+export function openCopyInMemory(copy: DatabaseCopy): NodeStateStore {
+  const database = openDatabase(":memory:");
+  loadDatabaseCopy(database, copy);
+  const state = createStateStore(database);
+  state.setReadOnly(true);
+  return state;
 }
 
 function describeDatabaseFailure(paths: Pick<NodePaths, "database">, thrown: Error): AppError {

@@ -84,7 +84,7 @@ while [ "$status" = "$reboot_status" ]; do
   unplug
   [ ! -e "$node/boot-loader" ] || "$node/boot-loader"
   # The time namespace starts the node's uptime at zero. The PID namespace makes every process of the node exit with
-  # this one process. The private /run keeps the state of systemd-nspawn off the host. The mount of var.img ends with the
+  # this one process. The private /run keeps the state of systemd-nspawn off the host. The mounts of the images end with the
   # namespace, so a killed test leaves no loop device behind.
   uptime=$(cut -d. -f1 /proc/uptime)
   # shellcheck disable=SC2016 # The inner shell expands these variables.
@@ -92,7 +92,7 @@ while [ "$status" = "$reboot_status" ]; do
     unshare --mount --pid --mount-proc --kill-child --time --boottime "-$uptime" \
     sh -ec 'for cgroup in $CGROUPS; do echo 0 >"$cgroup/cgroup.procs"; done
       mount -t tmpfs -o mode=0755 run /run
-      [ ! -e "$NODE/var.img" ] || mount -o loop,noatime "$NODE/var.img" "$NODE/var"
+      for name in var state; do [ ! -e "$NODE/$name.img" ] || mount -o loop,noatime "$NODE/$name.img" "$NODE/$name"; done
       SYSTEMD_NSPAWN_LOCK=0 exec systemd-nspawn "$@"' sh "$@" </dev/null &
   echo $! >"$node/boot.pid"
   plug $!

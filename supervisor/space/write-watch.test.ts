@@ -92,3 +92,17 @@ test("a hung state partition gets one probe and no database write, and its event
   expect(await poll()).toEqual([]);
   expect(events()).toEqual([`${STATE} does not accept writes`, `${STATE} accepts writes again`]);
 });
+
+test("has the journal kept in memory while /var does not accept writes", async () => {
+  const { host, faults, poll } = setUp();
+  host.programs.set("journalctl", () => "");
+  const listCalls = () => host.calls.filter((call) => call.startsWith("exec journalctl"));
+  await poll();
+  faults.set("/var", failure("Input/output error"));
+  await poll();
+  await poll();
+  expect(listCalls()).toEqual(["exec journalctl --relinquish-var"]);
+  faults.clear();
+  await poll();
+  expect(listCalls().slice(1)).toEqual(["exec journalctl --flush"]);
+});

@@ -41,6 +41,7 @@ export function createDiskWriteWatcher(watch: DiskWriteWatchDependencies): Check
   const running = new Set<string>();
   const nextWriteAtMs = new Map<string, number>();
   let writablePoints: readonly string[] = [];
+  let isJournalInMemory = false;
 
   async function probe(point: string): Promise<WriteProbeResult> {
     const nowMs = host.clock.monotonicMs();
@@ -72,6 +73,13 @@ export function createDiskWriteWatcher(watch: DiskWriteWatchDependencies): Check
     return [{ code: "writes-failing", subject: point, cause }];
   }
 
+  /** journald does not notice that its files have stopped taking writes, and would lose every line from then on. */
+  async function redirectJournal(found: WriteProbeResult["state"] | undefined): Promise<void> {
+    if (found !== (isJournalInMemory ? "writable" : "failed")) return;
+    const argv = ["journalctl", isJournalInMemory ? "--flush" : "--relinquish-var"];
+    if ((await host.exec({ argv, timeoutMs: RECHECK_MS })).exitCode === 0) isJournalInMemory = !isJournalInMemory;
+  }
+
   async function read(): Promise<readonly HealthProblem[] | undefined> {
     const document = watch.document();
     // A probe would keep a filesystem busy that the reset unmounts.
@@ -80,6 +88,7 @@ export function createDiskWriteWatcher(watch: DiskWriteWatchDependencies): Check
     if (!mounts.ok) return undefined;
     const points = listProbedMountPoints(document, [...mounts.value.keys()]);
     const probed = await Promise.all(points.map(async (point) => ({ point, result: await probeWithDeadline(point) })));
+    await redirectJournal(probed.find(({ point }) => point === "/var")?.result.state);
     writablePoints = probed.flatMap(({ point, result }) => (result.state === "writable" ? point : []));
     return probed.flatMap(({ point, result }) => toProblems(point, result));
   }

@@ -1,8 +1,9 @@
-/** Fills a real ext4 /var and frees it with cctl. outages/space.ts does the same with real pods and a real datastore. */
+/** Fills a real ext4 /var and frees it with cctl, then shuts it down. outages/space.ts does the same with real pods and a real datastore. */
 import { afterAll, expect } from "bun:test";
 import { FIRST_BOOT_TIMEOUT_MS, renderTestNodeDocument } from "../../sandbox/container/cluster.ts";
 import { createContainerTestLab } from "../../sandbox/container/lab.ts";
-import { moveVarToImage } from "../../sandbox/container/var-image.ts";
+import { runProgramOrThrow } from "../../sandbox/container/process.ts";
+import { moveStateToImage, moveVarToImage } from "../../sandbox/container/var-image.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { eventually } from "./harness/eventually.ts";
 
@@ -22,6 +23,7 @@ const waitForReserve = (): Promise<boolean> =>
 
 step("a controller holds a reserve", async () => {
   await moveVarToImage(node, lab.k0s.isReal ? 4096 : 1024);
+  await moveStateToImage(node, 256);
   await node.start();
   await lab.enroll(node, renderTestNodeDocument(machine, [machine]));
   await lab.operator.waitInService("n1", FIRST_BOOT_TIMEOUT_MS);
@@ -63,4 +65,26 @@ step("emptying the volume ends the warning and brings the reserve back", async (
   expect(await cctl("disk delete n1 /srv/hog --yes")).toMatch(/^\/var +ok /m);
   await waitForReserve();
   expect(await cctl("status n1")).not.toContain("space /var:");
+});
+
+/** The ioctl shuts ext4 down, as an I/O error does in the image's kernel. It then refuses reads too. */
+const SHUT_DOWN = `for (@ARGV) { open(F, $_) and ioctl(F, 0x8004587D, $flags = pack("L", 1)) or die "$_: $!" }`;
+
+step("a node whose filesystems have shut down serves its status and its logs, and reboots", async () => {
+  const root = `/proc/${node.initPid()}/root`;
+  await node.shell.must("sync");
+  await runProgramOrThrow(["perl", "-e", SHUT_DOWN, `${root}/var/lib/corium`, `${root}/var`], FIRST_BOOT_TIMEOUT_MS);
+  // A failed write makes SQLite drop the pages that it has cached.
+  expect((await lab.operator.cctl(["restart", "n1", "k0scontroller", "--yes"])).exitCode).not.toBe(0);
+  await eventually("the fault", async () =>
+    (await cctl("status n1")).includes("/var/lib/corium does not accept writes"),
+  );
+  await eventually("a new line in the log", async () => {
+    await node.shell.must("systemd-run --unit probe --wait --collect echo still-logging");
+    return (await cctl("logs n1 --unit probe")).includes("still-logging");
+  });
+  const before = node.initPid();
+  await cctl("reboot n1 --yes");
+  await eventually("the next boot", async () => ![before, undefined].includes(node.initPid()));
+  await eventually("a healthy node", async () => (await lab.operator.status("n1"))?.health.verdict === "healthy");
 });

@@ -76,6 +76,19 @@ step("the console reboots a node whose filesystems have been aborted", async () 
   await waitUntilHealthy();
 });
 
+step("cctl gets the status and the logs of such a node, and reboots it", async () => {
+  await run(ABORT_FILESYSTEMS);
+  await waitForStatus(/\/var\/lib\/corium does not accept writes/);
+  await node.until("a new line in the log", async () => {
+    await run("echo still-logging >/dev/kmsg");
+    return (await cctl("logs", "node1", "--kernel")).includes("still-logging");
+  });
+  node.console.skip();
+  await cctl("reboot", "node1", "--yes");
+  await waitForReboot(/phase: in-service/);
+  await waitUntilHealthy();
+});
+
 step("a reset erases the copy and the damaged file", async () => {
   const find = "find /var/lib/corium -name 'corium.db.*' -printf '%f\\n' | sort";
   expect(await run(find)).toBe("corium.db.copy\ncorium.db.damaged");
