@@ -77,6 +77,8 @@ export interface NodeStateStore {
   setReadOnly(isReadOnly: boolean): void;
   /** Fails if the database has been damaged since it was opened. It also writes the database's copy, if that is missing. */
   check(): Result<void, AppError>;
+  /** Returns true if a call has met damage since the last `check`. */
+  hasMetDamage(): boolean;
   close(): void;
 }
 
@@ -126,13 +128,17 @@ function openVerifiedState(paths: Pick<NodePaths, "database">): NodeStateStore {
     copy.watchTables();
     copy.verify();
     const state = createStateStore(database);
+    let hasMetDamage = false;
     return {
       ...withReadFallback(state, {
         recall: copy.recall,
         isInTransaction: () => database.inTransaction,
+        onDamage: () => void (hasMetDamage = true),
         open: openCopyInMemory,
       }),
+      hasMetDamage: () => hasMetDamage,
       check() {
+        hasMetDamage = false;
         try {
           copy.verify();
           return ok(undefined);
@@ -227,6 +233,7 @@ export function createStateStore(
     snapshotTo: (path) => void database.prepare("VACUUM INTO ?").run(path),
     setReadOnly: (isReadOnly) => void database.pragma(`query_only = ${isReadOnly}`),
     check: () => ok(undefined),
+    hasMetDamage: () => false,
     close: () => void database.close(),
   };
 }

@@ -53,7 +53,12 @@ test("a node that can read neither its database nor the copy still knows its own
   revokeInAnotherProcess();
   state.revision();
   loseFiles();
-  expect([state.claim.get()?.operatorCA, isRevoked()]).toEqual(["CA", true]);
+  expect([state.hasMetDamage(), state.claim.get()?.operatorCA, isRevoked(), state.hasMetDamage()]).toEqual([
+    false,
+    "CA",
+    true,
+    true,
+  ]);
   expect(() => state.meta.set("held", "1")).toThrow("malformed");
   expect(() => state.events.last()).toThrow("malformed");
 });

@@ -25,11 +25,15 @@ interface FallbackPorts<S> {
   /** Returns undefined unless the copy is current. */
   readonly recall: () => DatabaseCopy | undefined;
   readonly isInTransaction: () => boolean;
+  readonly onDamage: () => void;
   /** Opens a state that refuses every write. */
   readonly open: (copy: DatabaseCopy) => S;
 }
 
-export function withReadFallback<S extends Store>(state: S, { recall, isInTransaction, open }: FallbackPorts<S>): S {
+export function withReadFallback<S extends Store>(
+  state: S,
+  { recall, isInTransaction, onDamage, open }: FallbackPorts<S>,
+): S {
   let opened: { readonly copy: DatabaseCopy; readonly state: S } | undefined;
 
   function findFallback(): S | undefined {
@@ -45,7 +49,9 @@ export function withReadFallback<S extends Store>(state: S, { recall, isInTransa
     try {
       return call(state);
     } catch (thrown) {
-      const fallback = isDamageError(thrown) ? findFallback() : undefined;
+      if (!isDamageError(thrown)) throw thrown;
+      onDamage();
+      const fallback = findFallback();
       if (fallback === undefined) throw thrown;
       try {
         return call(fallback);

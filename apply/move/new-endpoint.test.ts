@@ -106,6 +106,17 @@ describe("a controller", () => {
     expect(await dryRun()).toMatchObject({ answer: { status: "planned" } });
   });
 
+  test("refuses a firewall that admits the operator neither now nor afterward", async () => {
+    const withFirewall = (vip: string, subnet: string) =>
+      `${withVip(vip)}\nfirewall: {operators: [${subnet}], members: [192.0.2.0/24]}`;
+    const one = createNode("role: controller", withFirewall(OLD_VIP, "192.0.2.0/24"));
+    const dryRun = async (subnet: string, address: string) =>
+      errorOf(await one.follow(withFirewall(VIP, subnet), {}, { isDryRun: true, caller: { address } }));
+    expect(await dryRun("192.0.2.0/24", "192.168.1.7")).toContain("would lock you out");
+    expect(await dryRun("192.168.1.0/24", "192.168.1.7")).not.toContain("would lock you out");
+    expect(await dryRun("192.168.1.0/24", "192.0.2.7")).not.toContain("would lock you out");
+  });
+
   test("refuses if it cannot probe the virtual IP", async () => {
     const one = createController();
     one.fake.programs.set("arping", () => ({ exitCode: 2 }));

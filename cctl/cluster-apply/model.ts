@@ -301,13 +301,14 @@ export type ApplyPhase =
 export interface ClusterPlan extends ClusterSnapshot {
   readonly phases: readonly ApplyPhase[];
   /** Why another plan follows this one. Undefined if this is the last. */
-  readonly nextPlan: "restore" | "move" | "move-cluster" | "reset" | "members-unknown" | "unfinished" | undefined;
+  readonly nextPlan:
+    "restore" | "move" | "move-cluster" | "interrupted-move" | "reset" | "members-unknown" | "unfinished" | undefined;
   /** The steps of a cluster's move that the next plans take without asking again. */
   readonly laterSteps?: readonly string[];
 }
 
 export const leavesChangesToNextPlan = (nextPlan: ClusterPlan["nextPlan"]): boolean =>
-  nextPlan === "move" || nextPlan === "move-cluster" || nextPlan === "reset";
+  nextPlan === "move" || nextPlan === "move-cluster" || nextPlan === "interrupted-move" || nextPlan === "reset";
 
 export const isController = ({ machine }: Pick<FoundMachine, "machine">): boolean => machine.role !== "worker";
 

@@ -328,6 +328,7 @@ export function formatPeersForHub({ cluster, machines, departures }: ClusterPlan
 const NEXT_PLAN_STEPS = {
   restore: "wait until the backup's workload runs",
   move: "plan again after the move, to make the other changes",
+  "interrupted-move": "plan again, to go on with the move",
   "move-cluster": "plan again, if the file has other changes",
   reset: "plan again after the reset, to join the cluster and to make the other changes",
   "members-unknown": "plan again when the cluster's members are known, to remove or replace machines",

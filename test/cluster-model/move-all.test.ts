@@ -1,10 +1,12 @@
 /** Tests single cases of `cctl cluster apply --move all`. random-edits.test.ts adds faults and power losses. */
-import { expect, test } from "bun:test";
+import { expect, setDefaultTimeout, test } from "bun:test";
 import { APPLY_COMMAND, writeClusterFile } from "./cluster-file.ts";
 import { powerOff, powerOn } from "./cluster.ts";
 import { prepareNewRouter } from "./new-router.ts";
 import { type ProcessResult, runProcess } from "./process.ts";
 import { createRunningCluster } from "./running-cluster.ts";
+
+setDefaultTimeout(120_000);
 
 async function replaceRouter(options: Parameters<typeof createRunningCluster>[0] = {}) {
   const site = await createRunningCluster({ controllers: 3, workers: 2, hasVip: true, ...options });
@@ -113,4 +115,12 @@ test("stops if a machine's move does not last", async () => {
   const result = await site.apply("--move all");
   expect(result).toMatchObject({ status: 1, output: expect.stringContaining("m2 would have to move again") });
   expect(listRequests(result).filter((request) => request === "move sent m2")).toHaveLength(1);
+});
+
+test("shows the rest of the move after it has rolled back an unconfirmed switch", async () => {
+  const site = await replaceRouter({ controllers: 1, workers: 1 });
+  await site.apply("--move all", ({ route }) => (route.endsWith("confirm") ? "kill-before" : undefined));
+  const { status, output } = await site.apply("--move all");
+  expect(status).toBe(0);
+  expect(output).toMatch(/\. roll back your unconfirmed change on m1[^]*\. back up m1[^]*\. restart k0s on m2/);
 });

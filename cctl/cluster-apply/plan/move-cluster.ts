@@ -22,17 +22,15 @@ import { MEMBERS_UNKNOWN_HINT } from "./lint.ts";
 import { openFirewalls, toMovePhase } from "./move.ts";
 import { needsSecondAddress, renderSecondAddress, renderSwitch } from "./move-documents.ts";
 
-/** Returns true while stage 1 or 2 has work, or an interrupted change hides whether it has. */
-export const isClusterMoveOpen = ({ request, machines }: ClusterSnapshot): boolean =>
-  request.movesAll && machines.some(({ action, pending }) => action === "move" || pending !== undefined);
-
 const listMoving = ({ machines }: ClusterSnapshot, renderText: (one: PlannedMachine) => string): MovingMachine[] =>
   machines.flatMap((one) => (one.move === undefined ? [] : { ...one, move: one.move, moveText: renderText(one) }));
+
+export const confirmSecondAddresses = (snapshot: ClusterSnapshot): ApplyPhase =>
+  toMovePhase(listMoving(snapshot, () => "").filter(({ move }) => move.kind === "unconfirmed"));
 
 /** Returns the phases of the first stage that is open. The operator agrees now to the steps of the later ones. */
 export function moveCluster(snapshot: ClusterSnapshot): { phases: readonly ApplyPhase[]; later: readonly string[] } {
   const { machines } = snapshot;
-  const unconfirmed = listMoving(snapshot, () => "").filter(({ move }) => move.kind === "unconfirmed");
   const second = machines.filter(needsSecondAddress).flatMap(({ move, ...one }): MovingMachine | [] =>
     move === undefined
       ? []
@@ -53,8 +51,6 @@ export function moveCluster(snapshot: ClusterSnapshot): { phases: readonly Apply
     ...phases.flatMap(({ nodes, steps }) => (nodes.length === 0 ? [] : steps)),
     ...describeLastStage(machines),
   ];
-  if (machines.some(({ pending }) => pending !== undefined))
-    return { phases: [toMovePhase(unconfirmed)], later: later(switches) };
   if (second.length === 0) return { phases: switches, later: later([]) };
   const steps = [`add the new address beside the old one on ${formatLabels(second)}`];
   return { phases: [{ kind: "move", nodes: second, stops: [], steps }], later: later(switches) };

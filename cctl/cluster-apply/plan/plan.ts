@@ -23,7 +23,7 @@ import { lintGrowth, listGrowingControllers, takesPartInGrowth, withGrowth } fro
 import { changesOnlyNode, updateKubernetesNodes } from "./labels.ts";
 import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
 import { moveMachines, openFirewalls, rebootMovedMachines } from "./move.ts";
-import { isClusterMoveOpen, lintClusterMove, moveCluster, releaseKeptAddresses } from "./move-cluster.ts";
+import { confirmSecondAddresses, lintClusterMove, moveCluster, releaseKeptAddresses } from "./move-cluster.ts";
 import { type InterimDocuments, planInterimDocuments } from "./pulls.ts";
 import { lintRestore, listBackedUpWorkers } from "./restore.ts";
 import { lintSpace } from "./space.ts";
@@ -80,6 +80,7 @@ export function planCluster(found: ClusterSnapshot): ClusterPlan {
   if (nextPlan === "restore") return planOf(pushImages(snapshot), restoreCluster(snapshot, staying));
   // The other changes wait for a plan that knows the machines' new addresses, or their new keys after a reset.
   if (nextPlan === "move") return planOf(...repairs, openFirewalls(snapshot), moveMachines(snapshot));
+  if (nextPlan === "interrupted-move") return planOf(...repairs, confirmSecondAddresses(snapshot));
   if (nextPlan === "move-cluster") {
     const { phases, later } = moveCluster(snapshot);
     return { ...planOf(...repairs, ...phases), laterSteps: later };
@@ -91,8 +92,9 @@ export function planCluster(found: ClusterSnapshot): ClusterPlan {
 function findReasonToPlanAgain(snapshot: ClusterSnapshot): ClusterPlan["nextPlan"] {
   const { machines, members, request, isUnfinished, restore } = snapshot;
   if (restore !== undefined) return "restore";
-  if (isClusterMoveOpen(snapshot)) return "move-cluster";
-  if (machines.some(({ action }) => action === "move")) return "move";
+  // An unconfirmed change hides what is left of a cluster's move, so the operator cannot agree to that yet.
+  if (request.movesAll && machines.some(({ pending }) => pending !== undefined)) return "interrupted-move";
+  if (machines.some(({ action }) => action === "move")) return request.movesAll ? "move-cluster" : "move";
   if (machines.some(({ action }) => action === "replace")) return "reset";
   if (!members.ok && request.remove.size + request.replace.size > 0) return "members-unknown";
   return isUnfinished === true ? "unfinished" : undefined;

@@ -161,7 +161,7 @@ export function findOtherMachineOfName(
 }
 
 const NEW_ROUTER_HINT =
-  "if the router was replaced, put the addresses that their consoles show into the file (docs/guides/router-replaced.md)";
+  "if the router was replaced, put the addresses that their consoles show into the file, and press f at each if a firewall admits only the old subnet (docs/guides/router-replaced.md)";
 
 /** Returns the way to go on without the machines that do not respond, if there is one. */
 export function suggestWithoutMachines(
