@@ -47,9 +47,9 @@ export interface BridgeNetwork {
    * Gives the site another router with another subnet, in which cctl then has its only address. Nothing routes the old
    * subnet, and the host is out of reach. A running node keeps its lease until its port loses the carrier.
    */
-  replaceRouter(): Promise<void>;
+  readonly replaceRouter: () => Promise<void>;
   /** Undoes `replaceRouter`. */
-  restoreRouter(): Promise<void>;
+  readonly restoreRouter: () => Promise<void>;
   /** Drops, or passes again, what this MAC address sends to a TCP or UDP port. */
   setBlocked(mac: string, port: number, isBlocked: boolean): Promise<void>;
   /** Returns a port on the host's 127.0.0.1 that is forwarded to this address and port. */

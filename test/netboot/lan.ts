@@ -33,10 +33,25 @@ export interface TestLan {
   addTap(): Promise<{ readonly enter: NamespacePrefix; readonly name: string }>;
   /** Starts an ordinary DHCP server that knows nothing of network boot, and an NTP server. Reservations are by MAC. */
   startRouter(reservations?: Readonly<Record<string, string>>): Promise<void>;
+  /** Replaces the router with one for 198.51.100.0/24, where the laptop then has its only address. */
+  replaceRouter(reservations: Readonly<Record<string, string>>): Promise<void>;
   /** Starts a router with ISC dhcpd instead, and returns the path of its lease file. */
   startIscRouter(): Promise<string>;
   close(): Promise<void>;
 }
+
+const listDnsmasqArguments = (prefix: string, reservations: Readonly<Record<string, string>>): readonly string[] => [
+  "dnsmasq",
+  "--no-daemon",
+  "--conf-file=/dev/null",
+  "--log-facility=-",
+  "--port=0",
+  "--leasefile-ro",
+  "--no-ping",
+  `--dhcp-range=${prefix}.150,${prefix}.199`,
+  "--dhcp-option=option:ntp-server,0.0.0.0",
+  ...Object.entries(reservations).map(([mac, address]) => `--dhcp-host=${mac},${address}`),
+];
 
 export const runIpCommands = (enter: NamespacePrefix, commands: readonly string[]): Promise<string> =>
   runProgramOrThrow([...enter, "ip", "-batch", "-"], undefined, `${commands.join("\n")}\n`);
@@ -59,6 +74,8 @@ export async function createTestLan(): Promise<TestLan> {
   const bridge = (await createNamespace()).enter;
   await runIpCommands(bridge, ["link add br0 up type bridge"]);
   let ports = 0;
+  let routerAddress = LAN_ROUTER_ADDRESS;
+  let router: NamespacePrefix | undefined;
   const addHost: TestLan["addHost"] = async (address, mac) => {
     const { pid, enter } = await createNamespace();
     const port = `port${(ports += 1)}`;
@@ -70,39 +87,39 @@ export async function createTestLan(): Promise<TestLan> {
       "link set lo up",
       `link set eth0 ${mac === undefined ? "" : `address ${mac}`} up`,
       `address add ${address}/24 dev eth0`,
-      `route add default via ${LAN_ROUTER_ADDRESS}`,
+      `route add default via ${routerAddress}`,
     ]);
     await until("the link", async () => (await runIpCommands(enter, ["link show eth0"])).includes("state UP"));
     return enter;
   };
   const startRouterWith = async (dhcpServer: readonly string[]): Promise<void> => {
-    const router = await addHost(LAN_ROUTER_ADDRESS);
+    router = await addHost(routerAddress);
     start([...router, ...dhcpServer]);
     const ntpServer = JSON.stringify(join(import.meta.dir, "../../sandbox/qemu/ntp-server.ts"));
-    start([...router, process.execPath, "-e", `(await import(${ntpServer})).startNtpServer("${LAN_ROUTER_ADDRESS}")`]);
+    start([...router, process.execPath, "-e", `(await import(${ntpServer})).startNtpServer("${routerAddress}")`]);
   };
+  const laptop = await addHost(LAN_LAPTOP_ADDRESS);
   return {
     directory,
-    laptop: await addHost(LAN_LAPTOP_ADDRESS),
+    laptop,
     addHost,
     addTap: async () => {
       const name = `port${(ports += 1)}`;
       await runIpCommands(bridge, [`tuntap add ${name} mode tap`, `link set ${name} master br0 up`]);
       return { enter: bridge, name };
     },
-    startRouter: (reservations = {}) =>
-      startRouterWith([
-        "dnsmasq",
-        "--no-daemon",
-        "--conf-file=/dev/null",
-        "--log-facility=-",
-        "--port=0",
-        "--leasefile-ro",
-        "--no-ping",
-        "--dhcp-range=192.0.2.150,192.0.2.199",
-        "--dhcp-option=option:ntp-server,0.0.0.0",
-        ...Object.entries(reservations).map(([mac, address]) => `--dhcp-host=${mac},${address}`),
-      ]),
+    startRouter: (reservations = {}) => startRouterWith(listDnsmasqArguments("192.0.2", reservations)),
+    replaceRouter: async (reservations) => {
+      if (router === undefined) throw new Error("the LAN has no router to replace");
+      await runIpCommands(router, ["link delete eth0"]);
+      routerAddress = "198.51.100.1";
+      await runIpCommands(laptop, [
+        `address delete ${LAN_LAPTOP_ADDRESS}/24 dev eth0`,
+        "address add 198.51.100.2/24 dev eth0",
+        `route replace default via ${routerAddress}`,
+      ]);
+      await startRouterWith(listDnsmasqArguments("198.51.100", reservations));
+    },
     startIscRouter: async () => {
       const [config, leases] = [join(directory, "dhcpd.conf"), join(directory, "dhcpd.leases")];
       writeFileSync(config, DHCPD_CONFIG);

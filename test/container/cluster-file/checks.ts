@@ -1,37 +1,44 @@
 /** Inspects a site's cluster without `cluster apply`, through Kubernetes, etcd and each node's own records. */
 import { expect } from "bun:test";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { checkServerIdentity, type PeerCertificate } from "node:tls";
 import { parse } from "yaml";
 import type { OperationsAnswer } from "../../../api/wire.ts";
 import { parseNodeReadiness } from "../../../k0s/membership/parse.ts";
-import { TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
+import { runProgramOrThrow } from "../../../sandbox/container/process.ts";
 import { isOperationFinished, type Operation } from "../../../api/records.ts";
 import { listEtcdMembers } from "../ha-cluster/fleet.ts";
 import { eventually } from "../harness/eventually.ts";
 import { runCctlOrThrow } from "./run.ts";
-import { CLUSTER_APPLY, KUBECONFIG_FILE, type Site, type SiteMachine } from "./site.ts";
+import { CLUSTER_APPLY, getVirtualIp, KUBECONFIG_FILE, type Site, type SiteMachine } from "./site.ts";
 
 interface Kubeconfig {
   readonly clusters: readonly [{ readonly cluster: Readonly<Record<string, string>> }];
   readonly users: readonly [{ readonly user: Readonly<Record<string, string>> }];
 }
 
-/** Connects as kubectl would with the kubeconfig that cctl wrote. The simulator's kubectl ignores `--kubeconfig`. */
-export async function openKubeconfig({ lab }: Site): Promise<(path: string) => Promise<Response>> {
-  const { clusters, users } = parse(readFileSync(join(lab.operator.directory, KUBECONFIG_FILE), "utf8")) as Kubeconfig;
+/** Writes the credentials of the kubeconfig that cctl wrote to files, and returns curl's options for them. */
+export function writeTlsFiles({ lab }: Site): readonly string[] {
+  const { directory } = lab.operator;
+  const { clusters, users } = parse(readFileSync(join(directory, KUBECONFIG_FILE), "utf8")) as Kubeconfig;
   const fields = { ...clusters[0].cluster, ...users[0].user };
-  expect(fields["server"]).toBe(`https://${TEST_CLUSTER_VIP}:6443`);
-  const pem = (name: string): string => Buffer.from(fields[`${name}-data`] ?? "", "base64").toString();
-  const tls = {
-    ca: pem("certificate-authority"),
-    cert: pem("client-certificate"),
-    key: pem("client-key"),
-    checkServerIdentity: (_: string, peer: PeerCertificate) => checkServerIdentity(TEST_CLUSTER_VIP, peer),
+  expect(fields["server"]).toBe(`https://${getVirtualIp(lab)}:6443`);
+  const names = { cacert: "certificate-authority", cert: "client-certificate", key: "client-key" };
+  return Object.entries(names).flatMap(([option, name]) => {
+    const path = join(directory, `client.${option}`);
+    writeFileSync(path, Buffer.from(fields[`${name}-data`] ?? "", "base64"), { mode: 0o600 });
+    return [`--${option}`, path];
+  });
+}
+
+/** Connects as kubectl would with the kubeconfig that cctl wrote. The simulator's kubectl ignores `--kubeconfig`. */
+export function openKubeconfig(site: Site): (path: string) => Promise<Response> {
+  const curl = ["curl", "-sS", "--noproxy", "*", "--max-time", "5", "-w", "%{http_code}", ...writeTlsFiles(site)];
+  const server = `https://${getVirtualIp(site.lab)}:6443`;
+  return async (path) => {
+    const output = await runProgramOrThrow([...site.lab.network.enter, ...curl, `${server}${path}`]);
+    return new Response(output.slice(0, -3), { status: Number(output.slice(-3)) });
   };
-  const port = await lab.network.forward(TEST_CLUSTER_VIP, 6443);
-  return (path) => fetch(`https://127.0.0.1:${port}${path}`, { tls, signal: AbortSignal.timeout(5000) });
 }
 
 export async function listOperations({ lab }: Site, name: string): Promise<readonly Operation[]> {
@@ -40,7 +47,7 @@ export async function listOperations({ lab }: Site, name: string): Promise<reado
 
 /** Expects that the machines, and no others, form one cluster, and that every kubelet is Ready in its current boot. */
 export async function expectOneCluster(site: Site, machines: readonly SiteMachine[]): Promise<void> {
-  const get = await openKubeconfig(site);
+  const get = openKubeconfig(site);
   const kubelets = machines.filter(({ role }) => role !== "controller").map(({ name }) => name);
   for (const name of kubelets) {
     const bootId = await site.node(name).shell.must("cat /proc/sys/kernel/random/boot_id");
@@ -61,7 +68,7 @@ export async function expectOneCluster(site: Site, machines: readonly SiteMachin
   // Controllers with different VRRP passwords would each take the address.
   await eventually("exactly one controller to hold the virtual IP", async () => {
     const addresses = await Promise.all(controllers.map(({ shell }) => shell.must("ip -o address show dev host0")));
-    return addresses.filter((text) => text.includes(` ${TEST_CLUSTER_VIP}/`)).length === 1;
+    return addresses.filter((text) => text.includes(` ${getVirtualIp(site.lab)}/`)).length === 1;
   });
 }
 

@@ -2,17 +2,14 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { stringify } from "yaml";
-import {
-  getContainerNodeFields,
-  TEST_CLUSTER_VIP,
-  type TestClusterNodeSpec,
-} from "../../../sandbox/container/cluster.ts";
+import { getContainerNodeFields, type TestClusterNodeSpec } from "../../../sandbox/container/cluster.ts";
 import type { ContainerLab } from "../../../sandbox/container/lab.ts";
-import { formatTestNetworkIp } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
 export interface SiteMachine extends Omit<TestClusterNodeSpec, "fields"> {
   readonly document?: Readonly<Partial<Record<"node" | "network" | "links" | "dns", object>>>;
+  /** If this is set, the file lists it instead of the machine's address. */
+  readonly mac?: string;
 }
 
 export const SITE_CONTROLLERS: readonly SiteMachine[] = [
@@ -54,14 +51,20 @@ export interface Site {
 
 export type SharedBlocks = Partial<Record<"all" | "controllers" | "workers", object>>;
 
-const renderClusterFile = (machines: readonly SiteMachine[], blocks: SharedBlocks = {}): string =>
+/** The file's addresses are in the subnet that the site has when the file is written. */
+const formatSiteIp = ({ network }: ContainerLab, number: number): string =>
+  `${network.getSiteSegment().prefix}.${number}`;
+
+export const getVirtualIp = (lab: ContainerLab): string => formatSiteIp(lab, 100);
+
+const renderClusterFile = (lab: ContainerLab, machines: readonly SiteMachine[], blocks: SharedBlocks = {}): string =>
   stringify({
     ...blocks,
-    all: { cluster: { name: "demo", endpoint: TEST_CLUSTER_VIP }, ...blocks.all },
-    controllers: { ha: { enabled: true, virtualIP: `${TEST_CLUSTER_VIP}/24` }, ...blocks.controllers },
+    all: { cluster: { name: "demo", endpoint: getVirtualIp(lab) }, ...blocks.all },
+    controllers: { ha: { enabled: true, virtualIP: `${getVirtualIp(lab)}/24` }, ...blocks.controllers },
     machines: machines.map(({ number, ...machine }) => ({
       ...machine,
-      address: formatTestNetworkIp(number),
+      ...(machine.mac === undefined && { address: formatSiteIp(lab, number) }),
       document: { ...machine.document, node: { ...getContainerNodeFields(machine.role), ...machine.document?.node } },
     })),
   });
@@ -86,6 +89,6 @@ export function createSite(lab: ContainerLab): Site {
       await Promise.all(machines.map(async ({ name, number }) => await lab.enroll(await boot(name, number))));
     },
     writeFile: (machines, blocks) =>
-      writeFileSync(join(lab.operator.directory, CLUSTER_FILE), renderClusterFile(machines, blocks)),
+      writeFileSync(join(lab.operator.directory, CLUSTER_FILE), renderClusterFile(lab, machines, blocks)),
   };
 }

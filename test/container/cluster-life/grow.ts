@@ -36,7 +36,7 @@ export async function expectClusterGrows(site: LifeSite): Promise<void> {
   expect(await site.lab.operator.must(["backup", "check", backup])).toContain("is a valid backup");
   await expectOneCluster(site, site.file.machines);
   await expectNothingPending(site, site.file.machines);
-  expect((await (await openKubeconfig(site))(OBJECT_PATH)).status).toBe(200);
+  expect((await openKubeconfig(site)(OBJECT_PATH)).status).toBe(200);
   await expectApplyChangesNothing(site, ["--grow"]);
 }
 

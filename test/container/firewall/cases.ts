@@ -163,7 +163,7 @@ export async function expectFailover(site: FirewallSite): Promise<void> {
     "one other controller to hold the virtual IP",
     async () => (await findVipHolders(survivors)).length === 1,
   );
-  const get = await openKubeconfig(site);
+  const get = openKubeconfig(site);
   await eventually("the API at the virtual IP", async () => (await get("/api/v1/nodes/w1")).ok);
   await holder.start();
   await expectOneCluster(site, MACHINES);

@@ -1,15 +1,13 @@
 /** A client that keeps calling the Kubernetes API and writing to a claim, both through the virtual IP. */
 import { expect } from "bun:test";
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { parse } from "yaml";
 import { TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
 import { runOnSandboxHost } from "../../../sandbox/container/process.ts";
 import { until } from "../../../sandbox/until.ts";
-import { KUBECONFIG_FILE, type Site } from "../cluster-file/site.ts";
+import { writeTlsFiles } from "../cluster-file/checks.ts";
+import type { Site } from "../cluster-file/site.ts";
 import { WORKLOAD_IMAGE } from "../harness/workload.ts";
 
-const ORDERS_PORT = 30_080;
+export const ORDERS_PORT = 30_080;
 const INTERVAL_MS = 500;
 /** A request that takes longer counts as lost. */
 const TIMEOUT_SECONDS = 5;
@@ -45,21 +43,11 @@ export function renderOrdersManifest(node: string): string {
     .join("");
 }
 
-async function request({ lab }: Site, ...argv: readonly string[]): Promise<string | undefined> {
+/** Runs curl on the operator's computer. Returns undefined if the request fails. */
+export async function request({ lab }: Site, ...argv: readonly string[]): Promise<string | undefined> {
   const curl = ["curl", "--silent", "--fail", "--noproxy", "*", "--max-time", String(TIMEOUT_SECONDS)];
   const { exitCode, stdout } = await runOnSandboxHost([...lab.network.enter, ...curl, ...argv]);
   return exitCode === 0 ? stdout : undefined;
-}
-
-function writeTlsFiles({ lab: { operator } }: Site): readonly string[] {
-  const { clusters, users } = parse(readFileSync(join(operator.directory, KUBECONFIG_FILE), "utf8"));
-  const { "client-certificate-data": cert, "client-key-data": key } = users[0].user;
-  const cacert = clusters[0].cluster["certificate-authority-data"];
-  return Object.entries({ cacert, cert, key }).flatMap(([name, data]) => {
-    const path = join(operator.directory, `client.${name}`);
-    writeFileSync(path, Buffer.from(data, "base64"), { mode: 0o600 });
-    return [`--${name}`, path];
-  });
 }
 
 /** Sends one request after the other until `signal`, prints how many were lost, and returns those that succeeded. */
