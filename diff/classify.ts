@@ -252,6 +252,13 @@ const k0sConfigOf = (document: Document, addresses: RecordedNodeIps): unknown =>
 
 const withoutPatch = (document: Document): Document => ({ ...document, k0s: { patch: {} } });
 
+/** Gives the running document the endpoint of a growth or a move, so that a changed patch is not blamed for it. */
+function withNewEndpoint(running: Document, { cluster: { endpoint }, ha }: Document, options: DiffOptions): Document {
+  if (options.growthChanges === undefined && options.clusterMoveChanges === undefined) return running;
+  const { endpoint: _, ...cluster } = running.cluster;
+  return { ...running, ha, cluster: { ...cluster, ...(endpoint !== undefined && { endpoint }) } };
+}
+
 const toPublicChange = (
   { name, path, class: fieldClass, ...sides }: RawFieldChange,
   key: string,
@@ -295,9 +302,10 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const removed = removals.filter((removal) => !isPruned(removal, options));
   const isRefusedClass = changes.some((change) => change.class === "immutable" || change.class === "own-verb");
   const isPatched = changes.some((change) => change.path === "k0s.patch");
+  const beforePatch = withNewEndpoint(running, proposal, options);
   const overrides = isPatched
     ? findManagedPathsChangedByPatch(
-        { config: configs.running, plain: k0sConfigOf(withoutPatch(running), addresses) },
+        { config: k0sConfigOf(beforePatch, addresses), plain: k0sConfigOf(withoutPatch(beforePatch), addresses) },
         { config: configs.proposal, plain: k0sConfigOf(withoutPatch(proposal), addresses) },
       )
     : [];

@@ -45,7 +45,7 @@ const ADMISSIONS: Readonly<Record<string, RegExp>> = {
 const CLAIMS: readonly (readonly [RegExp, string])[] = [
   [/^configuration applied$/, "configuration applied"],
   [/k0s settings applied$/, "shared settings applied"],
-  [/(configuration|change|settings) (failed and was )?rolled back/, "rolled back"],
+  [/(configuration|change|settings) (failed and was )?rolled back(?! if the request arrived)/, "rolled back"],
   [/^move to .* done$/, "move applied"],
   [/^old address released$/, "released"],
   [/^secrets stored$/, "secrets stored"],

@@ -50,8 +50,9 @@ test("gives the mesh its new endpoints before it releases the old addresses, and
 
 test("shows a second plan for the file's other changes", async () => {
   const site = await replaceRouter();
-  site.file.revisions.time += 1;
-  expect((await site.apply("--move all")).output.match(/plan for cluster/g)).toHaveLength(2);
+  site.file.revisions.patch += 1;
+  const { status, output } = await site.apply("--move all");
+  expect([status, output.match(/plan for cluster/g)?.length]).toEqual([0, 2]);
 });
 
 test.each(["", "--move m1", "--move m1,m2,m3,m4,m5"])(

@@ -21,7 +21,7 @@ const QUORUM_RETRY = { retryForMs: 2 * 60_000 };
 const REBOOT_TIMEOUT_MS = 15 * 60_000;
 
 export async function executeMoves(
-  { record }: ApplySession,
+  { record, request: { movesAll } }: ApplySession,
   run: Run,
   { nodes }: MovePhase,
 ): Promise<Result<void, AppError>> {
@@ -34,8 +34,7 @@ export async function executeMoves(
       // When the whole cluster moves, cctl already reaches each machine at its new address.
       if (request?.withCluster === undefined) moved.add(node.label);
       const result = await (kind === "unconfirmed" ? confirmMove(run, node) : moveMachine(run, node, moved));
-      if (result.ok)
-        run.changes.set(node, "move", kind === "second-address" ? "started: it has both addresses" : `to ${to} done`);
+      if (result.ok) run.changes.set(node, "move", movesAll && request === undefined ? "prepared" : `to ${to} done`);
       else if (hasErrorCode(result.error, "rolled-back")) run.changes.set(node, "move", "failed and was rolled back");
       // The next plan cannot see the new address if it finds the machine through its tunnel.
       const host = node.isThroughTunnel === true && node.machine.address === undefined ? node.move.to : undefined;

@@ -73,8 +73,8 @@ function findPlace({
 }
 
 /**
- * Plans a machine whose change an interrupted run has left unconfirmed. A rollback of the second address would take away
- * the address at which cctl has found it, so that change is confirmed. Any other is rolled back.
+ * Plans a machine whose change an interrupted run has left unconfirmed. A rollback of the second address or of the
+ * firewall's new operators would lock cctl out, so such a change is confirmed. Any other is rolled back.
  */
 export function planInterruptedMove(one: PlannedMachine): PlannedMachine {
   const { place, isAway } = findPlace(one);
@@ -86,7 +86,9 @@ export function planInterruptedMove(one: PlannedMachine): PlannedMachine {
   } as const;
   const isAtNewAddress = !isAway && one.current !== undefined && !assignsAddress(one.current.document, place.host);
   const hasRestarted = one.pending?.steps.some(({ id }) => id.startsWith("apply:restart:")) === true;
-  return isAtNewAddress && !hasRestarted && needsSecondAddress(moving) ? moving : { ...one, problems: [] };
+  const hasNewOperators = !isSameJson(one.current?.document.firewall?.operators, one.document.firewall?.operators);
+  const isWayIn = (isAtNewAddress && needsSecondAddress(moving)) || (!isAway && hasNewOperators);
+  return isWayIn && !hasRestarted ? moving : { ...one, problems: [] };
 }
 
 export function planMoveAll(one: PlannedMachine, { planned, apiHost, hasMoved }: MoveAllDryRun): PlannedMachine {
