@@ -11,13 +11,14 @@ const STEP_TIMEOUT_MS = 1_800_000;
 
 describeLife(
   "three controllers and a worker",
-  (step, _, sideStep) => {
+  (step, podStep, sideStep) => {
     step("form behind the old router", cluster.expectClusterForms);
     sideStep("do not follow one controller into another subnet", cluster.expectLoneControllerHeld);
     sideStep("keep their addresses in service, until the old router returns", cluster.expectOldRouterReturns);
     step("run again after a new router and a power loss", cluster.expectClusterRunsBehindNewRouter);
     step("move with one command, which a power loss interrupts", cluster.expectClusterMoves);
-    step("stay in the new subnet after another power loss", cluster.expectMoveSurvivesPowerLoss);
+    // Unlike k0s, the simulator does not take a released address out of its certificates.
+    podStep("stay in the new subnet after another power loss", cluster.expectMoveSurvivesPowerLoss);
   },
   STEP_TIMEOUT_MS,
 );
