@@ -14,10 +14,11 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28]
+        shard:
+          [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29]
     uses: ./.github/workflows/dev.yaml
     with:
-      arguments: test --all --k0s download --images download --shard ${{ matrix.shard }}/28
+      arguments: test --all --k0s download --images download --shard ${{ matrix.shard }}/29
       logs: logs-${{ matrix.shard }}
   # The shards skip this file, because they have no older k0s.
   rolling-upgrade:

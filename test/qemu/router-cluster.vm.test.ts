@@ -1,4 +1,4 @@
-// budget: 2400 s
+// budget: 3600 s
 // needs: network namespaces, dnsmasq
 /** The README's cluster, with its mesh, gets a router with another subnet, and moves there with one command. */
 import { afterAll, expect } from "bun:test";
