@@ -131,6 +131,15 @@ test("a lost member that is removed no longer counts", async () => {
   expect(events().at(-1)).toBe("info: etcd member n3 was removed; 2 of 2 members up, one more failure loses quorum");
 });
 
+test("a member that returns at another address is not called removed", async () => {
+  const { cluster, runFor, events } = controller();
+  cluster.down = [3];
+  await runFor(40);
+  cluster.members[2] = { ...member(4), name: "n3" };
+  await runFor(10);
+  expect(events().at(-1)).toStartWith("info: etcd member n3 is now at 192.0.2.4;");
+});
+
 test("this node's own member counts as lost after two minutes, but not while an operation has stopped it", async () => {
   const { cluster, host, state, runFor, status, events } = controller();
   await runFor(10);

@@ -75,7 +75,13 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
       });
     }
     for (const { name, address } of wereDown.filter((was) => !areDown.some((one) => one.address === was.address))) {
-      const change = now.members.some((one) => one.address === address) ? "is up again" : "was removed";
+      const listed = now.members.find((one) => one.address === address) ?? now.members.find((one) => one.name === name);
+      const change =
+        listed === undefined
+          ? "was removed"
+          : listed.address === address
+            ? "is up again"
+            : `is now at ${listed.address}`;
       recordWatcherEvents(watch, {
         kind: "etcd",
         severity: "info",
