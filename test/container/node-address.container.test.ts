@@ -58,13 +58,15 @@ describeRealLife("a cluster on a second subnet", (step) => {
     async function expectPodsAdmitted(areAdmitted: boolean): Promise<void> {
       expect((await shell.must("nft list set inet corium pods4")).includes(POD_RANGE)).toBe(areAdmitted);
       // The pod is on the controller, because the wrong rules also block `kubectl exec` on the worker.
-      const probe = "wget -q -T 5 -O /dev/null http://10.7.0.21:10256/livez && echo open || echo closed";
+      const probe = "wget -q -T 5 -O /dev/null http://10.7.0.21:10256/livez 2>&1 && echo open || echo closed";
       const result = await controller.kubectl(["exec", "deployment/c1", "--", "sh", "-c", probe]);
-      expect(result.trim()).toBe(areAdmitted ? "open" : "closed");
+      expect(result.trim()).toEndWith(areAdmitted ? "open" : "closed");
     }
     for (const name of ["c1", "w1"])
       await controller.kubectl(["apply", "-f", "-"], renderWebServerManifest(name, name));
     expect(await fetchWebServerPage(controller, "c1", "w1")).toContain("c1");
+    // The probe must not fail only because kube-proxy is still starting.
+    await eventually("kube-proxy on w1", () => expectPodsAdmitted(true).then(() => true));
     const readK0sRun = (): Promise<string> => shell.must("systemctl show -p InvocationID k0sworker");
     const run = await readK0sRun();
     // Earlier releases gave this worker no patch.
