@@ -1,5 +1,5 @@
 /** API types for the record of an application's changes. cctl writes it, and the cluster stores it. */
-import type { ApplicationVolume, ApplicationWorkload } from "./applications.ts";
+import type { ApplicationVolume, DescribedWorkload } from "./applications.ts";
 
 /** An application's record lists at most this many changes, and only their copies are kept. */
 export const MAX_RECORDED_CHANGES = 10;
@@ -20,7 +20,7 @@ export interface RecordedCopy extends ApplicationVolume {
 /** An application's data and software at one time. */
 export interface ApplicationCopies {
   readonly copies: readonly RecordedCopy[];
-  readonly workloads: readonly ApplicationWorkload[];
+  readonly workloads: readonly DescribedWorkload[];
 }
 
 export interface RecordedRollback extends ApplicationCopies {

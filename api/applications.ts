@@ -14,13 +14,18 @@ export interface ApplicationWorkload {
   readonly images: Readonly<Record<string, string>>;
 }
 
+export interface DescribedWorkload extends ApplicationWorkload {
+  /** Changes with the command, the arguments or the environment of a container. */
+  readonly commandDigest?: string | undefined;
+}
+
 /** The response of `GET /v1/applications/{name}`. */
 export interface ApplicationAnswer {
   /** The volumes of Corium's StorageClass that the application owns or mounts. */
   readonly volumes: readonly ApplicationVolume[];
   /** Its other bound claims, as `NAMESPACE/CLAIM`. Corium cannot copy those. */
   readonly otherClaims: readonly string[];
-  readonly workloads: readonly ApplicationWorkload[];
+  readonly workloads: readonly DescribedWorkload[];
 }
 
 /** The request body of `POST /v1/pods/stop`. */

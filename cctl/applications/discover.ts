@@ -36,7 +36,8 @@ export async function discoverApplications(
   }
   const listed = await query((client) => client.get("/v1/application-changes"));
   const records: Known<readonly ApplicationRecord[]> = listed.ok ? ok(listed.value.applications) : listed;
-  const changed = listChangedApplications(answers).filter((name) => selectSettings(current, name) !== undefined);
+  const changedOrNew = listChangedApplications(answers);
+  const changed = changedOrNew.filter((name) => selectSettings(current, name) !== undefined);
   const unfinished = records.ok ? records.value.filter(({ changes }) => changes.some(isUnfinished)) : [];
   const applications: ApplicationFacts[] = [];
   for (const name of new Set([...request.rollBack, ...changed, ...unfinished.map((record) => record.name)])) {
@@ -55,5 +56,7 @@ export async function discoverApplications(
     const machine = await findMachine(node);
     if (machine !== undefined) machines.set(node, machine);
   }
-  return planApplications({ request, applications, records, machines }, context.clock.nowMs());
+  const mayRunHooks = next.addons.some(({ name }) => changedOrNew.includes(name) || request.rollBack.has(name));
+  const plans = planApplications({ request, applications, records, machines }, context.clock.nowMs());
+  return plans.map((plan) => ({ ...plan, mayRunHooks }));
 }

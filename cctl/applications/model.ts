@@ -75,6 +75,8 @@ export interface ApplicationPlan {
   /** The entry for the record, without its copies. Present if the volumes are copied and no data is restored. */
   readonly change?: ApplicationChange;
   readonly rollback?: PlannedRollback;
+  /** True if the apply changes or rolls back any add-on. Without one, no Helm hook can need this application's pods. */
+  readonly mayRunHooks?: boolean;
   /** True if an earlier rollback has nothing left to do but to start its pods. */
   readonly endsRollback?: boolean;
   /** True if an unfinished rollback is given up. */

@@ -197,7 +197,8 @@ test("only StatefulSets and unchanged Deployments start before the old version i
   const toWorkloads = (tag: string) => [
     { id: "StatefulSet shop/db", images: { db: tag } },
     { id: "Deployment shop/web", images: { web: tag } },
-    { id: "Deployment shop/cache", images: { cache: "1" } },
+    { id: "Deployment shop/cache", images: { cache: "1" }, commandDigest: "same" },
+    { id: "Deployment shop/import", images: { import: "1" }, commandDigest: tag },
     { id: "CronJob shop/invoices", images: { send: "1" } },
   ];
   const rollback = { copies: [], workloads: toWorkloads("old"), stage: "applying" } as const;

@@ -3,7 +3,7 @@
  * same command continues after an interruption. No data is replaced until the current data has been copied and recorded.
  */
 import type { ApplicationChange, RecordedRollback } from "../../api/application-changes.ts";
-import type { ApplicationWorkload, StopPodsBody } from "../../api/applications.ts";
+import type { ApplicationWorkload, DescribedWorkload, StopPodsBody } from "../../api/applications.ts";
 import { formatSnapshotId } from "../../api/messages/volume-restore.ts";
 import { type AppError, appError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { isSameJson } from "../../lib/core/canonical-json.ts";
@@ -165,14 +165,16 @@ async function restore(run: Run, { name, rollback }: Rollback): Done {
 
 /**
  * Selects what starts before the old version is applied, because a chart's hooks may need its database. A Deployment
- * with a newer image waits, since it might migrate the restored data as it starts.
+ * with a newer image or command waits, since it might migrate the restored data as it starts.
  */
 export function selectEarlyWorkloads({ workloads, rollback }: PlannedRollback["change"]): ApplicationWorkload[] {
-  const isUnchanged = (earlier: ApplicationWorkload): boolean => workloads.some((now) => isSameJson(now, earlier));
-  return rollback.workloads.filter(
-    (earlier) =>
-      earlier.id.startsWith("StatefulSet ") || (earlier.id.startsWith("Deployment ") && isUnchanged(earlier)),
-  );
+  const isUnchanged = (earlier: DescribedWorkload): boolean => workloads.some((now) => isSameJson(now, earlier));
+  return rollback.workloads
+    .filter(
+      (earlier) =>
+        earlier.id.startsWith("StatefulSet ") || (earlier.id.startsWith("Deployment ") && isUnchanged(earlier)),
+    )
+    .map(({ id, images }) => ({ id, images }));
 }
 
 export async function executeRestores(run: Run, { applications, command }: ApplicationPhase<"restore-volumes">): Done {
@@ -191,7 +193,9 @@ export async function executeRestores(run: Run, { applications, command }: Appli
       hint,
     });
   }
-  recordPods(run, plans, "partly stopped until the next `cctl cluster apply`");
+  const mayRunHooks = plans.some((plan) => plan.mayRunHooks);
+  recordPods(run, plans, `${mayRunHooks ? "partly " : ""}stopped until the next \`cctl cluster apply\``);
+  if (!mayRunHooks) return ok(undefined);
   return forEach(plans, ({ name, rollback }) => start(run, name, selectEarlyWorkloads(rollback.change)));
 }
 

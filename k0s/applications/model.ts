@@ -45,6 +45,8 @@ export interface Workload extends ClusterObject {
   readonly id: string;
   readonly kind: StoppableKind;
   readonly images: Readonly<Record<string, string>>;
+  /** Changes with the command, the arguments or the environment of a container. */
+  readonly commandDigest: string;
   /** The claims that its pod template names, as `NAMESPACE/NAME`. */
   readonly claims: readonly string[];
   /** The names of a StatefulSet's claims, up to the ordinal. */

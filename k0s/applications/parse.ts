@@ -1,6 +1,8 @@
 /** Keeps the fields of workloads and pods that are needed to stop them and to find their claims. */
 import { getValueAtPath } from "../../config/path.ts";
+import { canonicalJson } from "../../lib/core/canonical-json.ts";
 import { parseJson } from "../../lib/core/json.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import { listPodClaims } from "../volumes/pod-claims.ts";
 import { conditionOf, countAt, listAt, textAt } from "../workload/fields.ts";
 import { STACK_LABEL } from "../workload/model.ts";
@@ -16,6 +18,7 @@ import {
 } from "./model.ts";
 
 export const CONTAINER_FIELDS = ["initContainers", "containers"] as const;
+const COMMAND_FIELDS = ["command", "args", "env", "envFrom"] as const;
 
 export const podSpecPath = (kind: StoppableKind): readonly string[] =>
   kind === "CronJob" ? ["spec", "jobTemplate", "spec", "template", "spec"] : ["spec", "template", "spec"];
@@ -67,6 +70,9 @@ export function parseWorkload(kind: StoppableKind, object: unknown): Workload {
     id: `${kind} ${formatObjectName(common)}`,
     kind,
     images: Object.fromEntries(containers.map((each) => [textAt(each, "name") ?? "", textAt(each, "image") ?? ""])),
+    commandDigest: sha256Of(
+      canonicalJson(containers.map((each) => COMMAND_FIELDS.map((field) => listAt(each, field)))),
+    ),
     claims: listPodClaims({ metadata: { namespace }, spec }),
     claimPrefixes: listAt(object, "spec", "volumeClaimTemplates").map(
       (template) => `${namespace}/${textAt(template, "metadata", "name")}-${name}-`,

@@ -23,7 +23,7 @@ import { type ApplicationMembers, isBuiltInWorkload, selectApplicationMembers } 
 export interface Application {
   readonly volumes: readonly BoundVolume[];
   readonly otherClaims: readonly string[];
-  readonly workloads: readonly Pick<Workload, "id" | "images">[];
+  readonly workloads: readonly Pick<Workload, "id" | "images" | "commandDigest">[];
 }
 
 /** An operator may put objects of its own between the one in the chart and the workload. */
@@ -113,6 +113,6 @@ export async function readApplication(host: Host, source: ApplicationSource): Pr
     // The Jobs of a CronJob come and go.
     workloads: members.value.workloads
       .filter(({ owners }) => !owners.some(isBuiltInWorkload))
-      .map(({ id, images }) => ({ id, images })),
+      .map(({ id, images, commandDigest }) => ({ id, images, commandDigest })),
   });
 }

@@ -1,5 +1,6 @@
 /** Tests that cctl copies an application's volumes before it changes. The work of the backup unit is faked. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { selectSettings } from "../../cctl/applications/select.ts";
 import { getValueAtPath } from "../../config/path.ts";
 import { ok } from "../../lib/core/result.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
@@ -23,7 +24,9 @@ function write(version: string, beforeChange = true): void {
   const backup = { enabled: true, recipients: [recipient], volumes: { path: "/srv/data", beforeChange } };
   const all = { cluster: { name: "shop", endpoint: "10.0.0.50" }, volumes: {}, backup };
   const addons = [{ name: "shop", namespace: "shop", chart: "oci://r.example/shop", version }];
-  site.write(["c1", "w1"], `all: ${JSON.stringify(all)}\ncontrollers: ${JSON.stringify({ addons })}`);
+  const content = "{apiVersion: v1, kind: Namespace, metadata: {name: till}}";
+  const manifests = [{ name: "till", files: [{ name: "a.yaml", content }] }];
+  site.write(["c1", "w1"], `all: ${JSON.stringify(all)}\ncontrollers: ${JSON.stringify({ addons, manifests })}`);
 }
 
 function fakeBackupUnit(name: string): void {
@@ -82,6 +85,22 @@ test("cluster apply copies a worker's volume first, and names and records the co
   expect(site.log).toEqual([`copy ${DB.path} on w1`, "change c1"]);
   const refused = await site.apply("--rollback-data shop --yes");
   expect([refused.status, refused.all]).toEqual([1, expect.stringContaining("found: 2.0.0, copied at")]);
+});
+
+test.each([
+  ["shop", "2.0.0", true],
+  ["till", "2.0.0", false],
+  ["till", "3.0.0", true],
+])("a rollback of %s beside the add-on in %s starts pods before the apply: %p", async (name, version, startsEarly) => {
+  const document = site.documentOf("c1");
+  const nothing = { copies: [], workloads: [] };
+  const to = document && selectSettings(document, name);
+  const changes = [{ ...nothing, from: { digest: "newer" }, to, rollback: { ...nothing, stage: "applying" } }];
+  records.set(`corium-changes-${name}`, { data: { application: name, changes: JSON.stringify(changes) } });
+  write(version);
+  const { status, all } = await site.apply(`--rollback-data ${name} --yes`);
+  expect([status, all.includes("that its hooks may need")], all).toEqual([0, startsEarly]);
+  expect(all).toContain(`pods of ${name} started`);
 });
 
 test("nothing changes after a failed copy, and the hint leads on without one", async () => {

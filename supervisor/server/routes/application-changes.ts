@@ -21,7 +21,9 @@ const copy = z.object({
 
 const copies = z.object({
   copies: z.array(copy),
-  workloads: z.array(z.object({ id: z.string(), images: z.record(z.string(), z.string()) })),
+  workloads: z.array(
+    z.object({ id: z.string(), images: z.record(z.string(), z.string()), commandDigest: z.string().optional() }),
+  ),
 });
 
 const rollback = copies.extend({ stage: z.enum(["stopping", "restoring", "applying", "finished", "abandoned"]) });

@@ -87,10 +87,25 @@ describe("an application", () => {
     expect(workloads[3]?.images).toEqual({ a: "a:1", b: "b:2" });
   });
 
+  test("has a digest of each workload that changes with what it runs, but not with its labels or resources", async () => {
+    const node = await createController();
+    async function digestWith(container: object, labels: object = {}) {
+      const containers = [{ name: "web", image: "web:1", ...container }];
+      node.patch(WEB, { spec: { template: { metadata: { labels }, spec: { containers } } } });
+      return (await node.describe("shop")).workloads?.find(({ id }) => id === WEB)?.commandDigest;
+    }
+    const digests = [await digestWith({})];
+    expect(await digestWith({ resources: { limits: { memory: "1Gi" } } }, { chart: "2.0.0" })).toBe(digests[0]);
+    for (const field of ["command", "args", "env", "envFrom"]) digests.push(await digestWith({ [field]: ["new"] }));
+    expect(new Set(digests).size).toBe(5);
+  });
+
   test("is a stack too, but only one that the document has", async () => {
     const node = await createController();
     for (const name of ["till", "coredns"]) node.declare({ name, source: "stack", workloads: [{ name: "a" }] });
-    expect((await node.describe("till")).workloads).toEqual([{ id: "Deployment till/a", images: { a: "a:1" } }]);
+    expect((await node.describe("till")).workloads).toEqual([
+      { id: "Deployment till/a", images: { a: "a:1" }, commandDigest: expect.any(String) },
+    ]);
     expect(await node.describe("coredns")).toEqual({ volumes: [], otherClaims: [], workloads: [] });
   });
 
