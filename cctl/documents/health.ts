@@ -112,12 +112,13 @@ export function evaluateAddons({ status, document }: ReportingMachine, runsPods:
   return { problems, warnings };
 }
 
+/** Lists the faults of what a machine's document declares, such as a workload or a mount. */
+export const listDeclaredFaults = (status: ReportingMachine["status"]): readonly string[] =>
+  listFaults(status).flatMap((fault) => (fault.kind.apply === "declared" ? formatFault(fault) : []));
+
 /** Lists the add-ons and the other parts of its document that are not in force on a machine. */
 export const listNotInForce = (machine: ReportingMachine, runsPods: boolean): readonly string[] => [
-  ...new Set([
-    ...listFaults(machine.status).flatMap((fault) => (fault.kind.apply === "declared" ? formatFault(fault) : [])),
-    ...evaluateAddons(machine, runsPods).problems,
-  ]),
+  ...new Set([...listDeclaredFaults(machine.status), ...evaluateAddons(machine, runsPods).problems]),
 ];
 
 /** Lists, as `MACHINE: PROBLEM`, what the file declares but is not in force on the machines in service. */

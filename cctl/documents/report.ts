@@ -13,6 +13,7 @@ import { toErrorJson } from "../shell/print-failure.ts";
 import { printJsonOrYaml } from "../shell/print-response.ts";
 import { withUnsavedPins } from "../store/store.ts";
 import { type ClusterComparison, compareClusterFile } from "./compare.ts";
+import { listDeclaredFaults } from "./health.ts";
 
 const hasDifferences = ({ machines, unlisted }: ClusterComparison): boolean =>
   machines.some(({ differences }) => differences.length > 0) || (unlisted.ok && unlisted.value.length > 0);
@@ -21,10 +22,19 @@ const findError = ({ machines, unlisted }: ClusterComparison): AppError | undefi
   machines.find(({ error }) => error)?.error ?? (unlisted.ok ? undefined : unlisted.error);
 
 function formatComparison(comparison: ClusterComparison, path: string): string {
-  const { machines, unlisted } = comparison;
-  const findings = machines.flatMap(({ label, differences, notCompared, error }) =>
+  const { unlisted } = comparison;
+  // A fault is no edit that a plan could show.
+  const machines = comparison.machines.map((machine) => {
+    const declared = new Set(machine.status ? listDeclaredFaults(machine.status) : []);
+    const { faults = [], edits = [] } = Object.groupBy(machine.differences, (one) =>
+      declared.has(one) ? "faults" : "edits",
+    );
+    return { ...machine, differences: edits, faults };
+  });
+  const findings = machines.flatMap(({ label, differences, faults, notCompared, error }) =>
     [
       ...(differences.length === 0 ? [] : [`differs from the file: ${differences.join(", ")}`]),
+      ...(faults.length === 0 ? [] : [`in the file, but not working: ${faults.join(", ")}`]),
       ...(notCompared.length === 0 ? [] : [`not compared without the admin role: ${notCompared.join(", ")}`]),
       ...(error === undefined ? [] : [`not compared with the file: ${error.message}`]),
     ].map((text) => ({ label, text })),
@@ -34,7 +44,9 @@ function formatComparison(comparison: ClusterComparison, path: string): string {
     ...(unlisted.ok
       ? unlisted.value.map((name) => `${name}: in the cluster, but not in the file`)
       : [`failed to list the cluster's members: ${unlisted.error.message}`]),
-    ...(hasDifferences(comparison) ? [`to see the plan: cctl cluster apply -f ${shellQuote(path)} --dry-run`] : []),
+    ...(hasDifferences({ machines, unlisted })
+      ? [`to see the plan: cctl cluster apply -f ${shellQuote(path)} --dry-run`]
+      : []),
   ]
     .map((line) => `${escapeControlChars(line)}\n`)
     .join("");

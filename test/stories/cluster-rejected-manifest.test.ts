@@ -34,6 +34,9 @@ test("every command fails while k0s rejects a manifest of the file", async () =>
     results.push([status, all.includes("the cluster has no kind Widget")]);
   }
   expect((await site.cctl(`${apply} -f cluster.yaml`)).all).toContain("; correct the object in the document");
+  const { out } = await site.cctl("status -f cluster.yaml");
   await site.close();
+  expect(out).toMatch(/: in the file, but not working: .*Widget/);
+  expect(out).not.toMatch(/differs from the file|to see the plan/);
   expect(results).toEqual([1, 1, 1, 5, 5].map((status) => [status, true]));
 }, 120_000);
