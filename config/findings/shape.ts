@@ -141,6 +141,8 @@ function describeWrongType(context: Context, path: DocumentFieldPath, value: unk
   const isContainer = shape.kind === "map" || shape.kind === "list" || shape.kind === "record";
   // Hide a string that appears where a map or list belongs, because it could be a secret.
   const got = describeActualValue(value, isSecret || isContainer, place);
+  if (value === null && typeof path.at(-1) === "number")
+    return yamlErrorMessages.wrongType(expectedTypeName(shape), got, valueTypeHints.emptyEntry);
   if (shape.kind === "enum") {
     const isRightType = typeof value === typeof shape.values[0];
     if (isRightType && typeof value === "string" && !isSecret) {

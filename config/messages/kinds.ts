@@ -21,6 +21,7 @@ export const valueTypeNames = {
 /** Hints for fixing a value of the wrong type. */
 export const valueTypeHints = {
   listEntries: 'start each entry with "- "',
+  emptyEntry: "give the entry a value (check for an unset template variable), or remove it",
   list: "write a list: [one, two]",
   noListEntries: 'write "key: value" lines without "- "',
   indent: "write the fields on indented lines below the key",

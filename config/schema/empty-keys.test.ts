@@ -53,6 +53,11 @@ test.each([
   expect(findingsOf(stringify({ role: "single", ...withNullAt(path) }, { nullStr: "" }))).toEqual([`missing ${path}`]);
 });
 
+test.each(["dns: {servers: [null]}", "addons:\n  -\n"])("the empty list entry in %p has a hint", (text) => {
+  const [finding] = parseDocument(`role: single\n${text}`, { nowMs: 0 }).findings;
+  expect(finding).toMatchObject({ code: "type", hint: expect.stringContaining("give the entry a value") });
+});
+
 test("a required field without a value is only an error", () => {
   expect(findingsOf("role: single\naddons:\n  - name: a\n    chart:\n")).toEqual(["missing addons[0].chart"]);
 });
