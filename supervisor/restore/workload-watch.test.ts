@@ -2,6 +2,8 @@ import { asChecks } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { formatRunningWorkload } from "../../api/messages/restored-workload.ts";
 import { ok } from "../../lib/core/result.ts";
+import { generateP256KeyPair } from "../../lib/pki/issue.ts";
+import { x509 } from "../../lib/pki/x509.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { type RestoreRecord, recordRestoreTime, writeRestoreRecord } from "../../state/restored.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
@@ -66,7 +68,8 @@ function setUpRestoredCluster(notRunning: readonly string[] = [], record?: Resto
     "/var/lib/k0s/pki/admin.conf": ADMIN,
     "/k.pem": "-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n",
   };
-  const host = fakeHost({ nowMs: NOW_MS, files, programs: { k0s: fakeK0s().program } });
+  const k0s = fakeK0s();
+  const host = fakeHost({ nowMs: NOW_MS, files, programs: { k0s: k0s.program } });
   const datastore = { isFull: false };
   host.setHttp(async ({ url, post }) => {
     if (post !== undefined && datastore.isFull)
@@ -105,7 +108,16 @@ function setUpRestoredCluster(notRunning: readonly string[] = [], record?: Resto
     await watch.round();
     return readRestoreProgress(state.meta);
   };
-  return { host, lists, datastore, balancer, watch, after, events: () => state.events.last().map(({ kind }) => kind) };
+  return {
+    host,
+    k0s,
+    lists,
+    datastore,
+    balancer,
+    watch,
+    after,
+    events: () => state.events.last().map(({ kind }) => kind),
+  };
 }
 
 test("keeps the node degraded until the workloads have run for ten seconds, and ignores later failures", async () => {
@@ -119,6 +131,30 @@ test("keeps the node degraded until the workloads have run for ten seconds, and 
   lists["pods"] = [];
   await after(3600);
   expect([asChecks(watch.healthProblems()), events()]).toEqual([[], ["restore-finished"]]);
+});
+
+test("deletes only the pending requests for a kubelet's certificate that lack its Node's address", async () => {
+  const { k0s, lists, after } = setUpRestoredCluster();
+  async function requestFor(name: string, nodeName: string, ip: string, conditions: readonly object[] = []) {
+    const request = await x509.Pkcs10CertificateRequestGenerator.create({
+      keys: await generateP256KeyPair(),
+      signingAlgorithm: { name: "ECDSA", hash: "SHA-256" },
+      extensions: [new x509.SubjectAlternativeNameExtension([{ type: "ip", value: ip }])],
+    });
+    const spec = { username: `system:node:${nodeName}`, request: btoa(request.toString("pem")) };
+    return { metadata: { name }, spec, status: { conditions } };
+  }
+  lists["certificatesigningrequests"] = [
+    await requestFor("outdated", "n1", "192.0.2.11"),
+    await requestFor("current", "w1", "192.0.2.21"),
+    await requestFor("approved", "w1", "192.0.2.11", [{ type: "Approved" }]),
+    await requestFor("foreign", "gone", "192.0.2.11"),
+    { metadata: { name: "invalid" }, spec: { username: "system:node:w1", request: "eA==" } },
+  ];
+  const deleted: string[] = [];
+  k0s.on("kubectl delete", ({ argv }) => (deleted.push(...argv.filter((word) => word.includes("request/"))), ""));
+  expect((await after(0)).missing).toEqual(["Node n1: its kubelet needs a certificate for its new address"]);
+  expect(deleted).toEqual(["certificatesigningrequest/outdated"]);
 });
 
 test("is not finished until a write has succeeded, even if every workload runs", async () => {

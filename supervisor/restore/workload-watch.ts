@@ -27,6 +27,7 @@ import {
   readRestoreProgress,
   RESTORE_WORKLOAD_TIMEOUT_MS,
 } from "./progress.ts";
+import { deleteOutdatedServingRequests } from "./serving-certificates.ts";
 import {
   recordWatcherEvents,
   type Watcher,
@@ -132,7 +133,10 @@ export function createRestoredWorkloadWatcher(
     );
     const wereDown = notRunning.map(idOfWorkloadKey).filter((id) => awaited.has(id));
     const causes = found.length === 0 ? [] : await describeAwaitedDirectories(snapshot.value);
-    const lines = [...found.map(({ id, reason }) => `${id}: ${reason}`), ...causes];
+    const uncertified = (await deleteOutdatedServingRequests(host, snapshot.value.nodes)).map(
+      (node) => `Node ${node}: its kubelet needs a certificate for its new address`,
+    );
+    const lines = [...found.map(({ id, reason }) => `${id}: ${reason}`), ...causes, ...uncertified];
     const overflow = lines.length > MAX_LISTED ? [`and ${lines.length - MAX_LISTED} more`] : [];
     const workers = found.flatMap(({ silentNode }) => silentNode ?? []).filter((worker) => worker.name !== name);
     return {
