@@ -1,7 +1,7 @@
 /** Creates container nodes that run k0s without Corium, and observes k0s in the same way with and without it. */
-import { cpSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { K0S_UNITS } from "../../k0s/paths.ts";
+import { K0S_CONFIG_PATH, K0S_UNITS } from "../../k0s/paths.ts";
 import type { ContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { readFileOrEmpty } from "../../sandbox/container/process.ts";
@@ -18,6 +18,10 @@ export function saveKeptEtc(node: ContainerNode, keptEtc: string): void {
 export function createBareNode(lab: ContainerLab, name: string, number: number, keptEtc: string): ContainerNode {
   const node = lab.create(name, number);
   cpSync(keptEtc, join(node.directory, "state/etc"), { recursive: true, verbatimSymlinks: true });
+  // The API server would not start without the encryption file, which one of the masked drop-ins writes.
+  const config = join(node.directory, "state", K0S_CONFIG_PATH);
+  if (existsSync(config))
+    writeFileSync(config, readFileSync(config, "utf8").replace(/^ *encryption-provider-config: .*\n/m, ""));
   const masks = join(node.directory, "state/etc/systemd/system");
   const dropIns = K0S_UNITS.map((unit) => `${unit}.service.d`);
   for (const directory of dropIns) {
