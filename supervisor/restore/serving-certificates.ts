@@ -1,5 +1,5 @@
 /**
- * Unblocks a kubelet that has requested its serving certificate for the address in its restored Node. Since 1.36.4, k0s
+ * Unblocks a kubelet that has requested its serving certificate for the address in its restored Node. k0s 1.36.4
  * leaves that request pending, and the kubelet waits 15 minutes for it, during which logs, exec and metrics fail.
  */
 import { isIPv4 } from "node:net";
