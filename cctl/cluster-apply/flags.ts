@@ -7,6 +7,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { PRUNE_FLAG, readPruneFlag } from "../actions/prune.ts";
+import { NO_BACKUP_FLAG } from "../cli/no-backup-flag.ts";
 import { PREFER_FLAG, readPreferFlag } from "../cli/prefer-flag.ts";
 import { formatCommand } from "../cli/suggested-command.ts";
 import { readParallelFlag } from "../engine/parallel.ts";
@@ -27,6 +28,7 @@ export const REQUEST_FLAGS: readonly FlagSpec[] = [
   nameFlag("powered-off", "With --restore and --yes, confirm that this old controller is off"),
   PREFER_FLAG,
   nameFlag("rollback-data", "Also restore this add-on's or stack's volumes from before its change"),
+  NO_BACKUP_FLAG,
   { name: "grow", help: "Back up a cluster with one controller, then give it the file's virtual IP" },
   { name: "kubernetes", help: "Allow the next Kubernetes minor version in a restore or a join" },
   VERSION_SKEW_FLAG,
@@ -85,6 +87,7 @@ export function readApplyRequest(
       : readNames(args, "move"),
     movesAll: movesAll(args, cluster),
     rollBackData,
+    skipsBackup: flags.has(NO_BACKUP_FLAG.name),
     skip,
     prune: prune.value,
     parallel: parallel.value,

@@ -44,6 +44,8 @@ export interface ApplyRequest {
   readonly movesAll: boolean;
   /** The add-ons and stacks whose data goes back to before their change. */
   readonly rollBackData: ReadonlySet<string>;
+  /** True with `--no-backup`. */
+  readonly skipsBackup?: boolean;
   /** The manifest stacks from which objects may be deleted. */
   readonly prune: readonly string[];
   /** How many workers change together. Absent unless the operator chose a number. */

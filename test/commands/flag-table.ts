@@ -15,7 +15,7 @@ export const PLAIN_FLAGS: Readonly<Record<string, string>> = {
   backup: "recipient",
   "backup run": "file",
   "cluster apply": `acknowledge-pcr7, allow-version-skew, confirm-within, interface, key, kubeconfig, kubernetes,
-    no-kubeconfig, own-patch, parallel, prefer, secret, timeout, volume-data`,
+    no-backup, no-kubeconfig, own-patch, parallel, prefer, secret, timeout, volume-data`,
   "cluster move": "confirm-within, file, to",
   "cluster recover": "timeout",
   "cluster registry-password": "confirm-within",
