@@ -11,9 +11,9 @@ import type { Known, LiveNode } from "../engine/model.ts";
 import { callAnyController } from "../engine/quorum.ts";
 import { type ApplicationFacts, type ApplicationPlan, type ApplicationRequest, isUnfinished } from "./model.ts";
 import { planApplications } from "./plan.ts";
-import { listChangedApplications, selectSettings } from "./select.ts";
+import { type CopyOptions, listChangedApplications, selectCopies, selectSettings } from "./select.ts";
 
-export interface ApplicationSearch extends ApplicationRequest {
+export interface ApplicationSearch extends CopyOptions, Pick<ApplicationRequest, "rollBack"> {
   readonly controllers: readonly LiveNode[];
   /** A controller's document, before and after the apply. */
   readonly current: Document;
@@ -57,6 +57,10 @@ export async function discoverApplications(
     if (machine !== undefined) machines.set(node, machine);
   }
   const mayRunHooks = next.addons.some(({ name }) => changedOrNew.includes(name) || request.rollBack.has(name));
-  const plans = planApplications({ request, applications, records, machines }, context.clock.nowMs());
+  const copies = selectCopies(request, [...machines.values()]);
+  const plans = planApplications(
+    { request: { copies, rollBack: request.rollBack }, applications, records, machines },
+    context.clock.nowMs(),
+  );
   return plans.map((plan) => ({ ...plan, mayRunHooks }));
 }

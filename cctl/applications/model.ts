@@ -17,8 +17,8 @@ export const ROLLBACK_HOLDER = "rollback-data";
 
 /** What the document or the file asks for. */
 export interface ApplicationRequest {
-  /** True if the new document has `backup.volumes.beforeChange`. */
-  readonly copiesFirst: boolean;
+  /** Which volumes of a changing application are copied first. `all` refuses one whose machine makes no backups. */
+  readonly copies: "all" | "backed-up" | "none";
   /** The names in `--rollback-data`. */
   readonly rollBack: ReadonlySet<string>;
 }

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ApplicationChange } from "../../api/application-changes.ts";
 import type { BackedUpVolume } from "../../api/volume-backup.ts";
+import type { Document } from "../../config/document.ts";
 import { fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { makeDocument } from "../../test/support/document-fixture.ts";
@@ -8,7 +9,7 @@ import type { LiveNode } from "../engine/model.ts";
 import type { ApplicationFacts, ApplicationSnapshot } from "./model.ts";
 import { planApplications } from "./plan.ts";
 import { selectEarlyWorkloads } from "./roll-back.ts";
-import { listChangedApplications, selectSettings } from "./select.ts";
+import { listChangedApplications, selectCopies, selectSettings } from "./select.ts";
 
 const NOW = "2026-03-01T12:00:00Z";
 const [V2, V3] = [
@@ -28,21 +29,21 @@ const rollbackAt = (stage: NonNullable<ApplicationChange["rollback"]>["stage"]):
 });
 
 interface Case extends Partial<ApplicationFacts>, Partial<Pick<ApplicationSnapshot, "records" | "machines">> {
-  readonly copiesFirst?: boolean;
+  readonly copies?: ApplicationSnapshot["request"]["copies"];
   readonly rollsBack?: boolean;
   readonly changes?: readonly ApplicationChange[];
   readonly volumes?: readonly BackedUpVolume[];
   readonly schedule?: string | null;
 }
 
-function plan({ copiesFirst = true, rollsBack = false, changes = [], volumes = [DB], ...more }: Case = {}) {
+function plan({ copies = "all", rollsBack = false, changes = [], volumes = [DB], ...more }: Case = {}) {
   const { schedule = "daily", records = ok([{ name: "shop", changes }]), machines, ...facts } = more;
   const w1 = { label: "w1", status: { volumeBackup: { volumes, ...(schedule && { schedule }) } } } as LiveNode;
   const [from, to] = rollsBack ? [V3, V2] : [V2, V3];
   const found = ok({ volumes: [DB], otherClaims: [], workloads: [] });
   const [planned] = planApplications(
     {
-      request: { copiesFirst, rollBack: new Set(rollsBack ? ["shop"] : []) },
+      request: { copies, rollBack: new Set(rollsBack ? ["shop"] : []) },
       applications: [{ name: "shop", from, to, isChanging: true, found, ...facts }],
       records,
       machines: machines ?? new Map([["w1", w1]]),
@@ -74,18 +75,40 @@ test("an application's settings change with its values, but not with its timeout
   expect(digestOf({ values: { tag: 2 } })).not.toBe(digestOf({}));
 });
 
-test("without the field, gives the age of the last copy and refuses nothing", () => {
+test("without copies, gives the age of the last copy and refuses nothing", () => {
   const good = { snapshot: "1", at: COPY.at, sizeBytes: 1, consistency: "paused" } as const;
-  expect(plan({ copiesFirst: false, volumes: [{ ...DB, good }] })).toMatchObject({
+  expect(plan({ copies: "none", volumes: [{ ...DB, good }] })).toMatchObject({
     text: expect.stringContaining("shop/db on w1: last copy 3h"),
     volumes: [],
   });
-  expect(plan({ copiesFirst: false }).text).toContain("shop/db on w1: no copy");
-  expect(plan({ copiesFirst: false, machines: new Map() }).text).toContain("last copy is unknown");
-  expect(plan({ copiesFirst: false, found: DOWN, records: DOWN }).refusal).toBe("");
+  expect(plan({ copies: "none" }).text).toContain("shop/db on w1: no copy");
+  expect(plan({ copies: "none", machines: new Map() }).text).toContain("last copy is unknown");
+  expect(plan({ copies: "none", found: DOWN, records: DOWN }).refusal).toBe("");
 });
 
-test("with the field, copies every volume that is not excluded", () => {
+test("by default, passes over a machine that makes no backups, but not one that is away", () => {
+  const passed = plan({ copies: "backed-up", schedule: null });
+  expect(passed).toMatchObject({ refusal: "", volumes: [], text: expect.stringContaining("does not back up") });
+  expect(plan({ copies: "backed-up", machines: new Map() }).refusal).toContain("is not available");
+});
+
+test("copies by default wherever volumes are backed up, except in a restore or on request", () => {
+  const withVolumes = (volumes?: object) => ({ backup: { volumes } }) as Document;
+  const [off, on] = [withVolumes(), withVolumes({})];
+  const select = (current: Document, next: Document, more = {}, machines: readonly LiveNode[] = []) =>
+    selectCopies({ documents: [{ current, next }], skipsBackup: false, ...more }, machines);
+  const worker = { status: { volumeBackup: { schedule: "daily" } } } as LiveNode;
+  expect([select(on, on), select(off, off, {}, [worker])]).toEqual(["backed-up", "backed-up"]);
+  expect([select(off, on), select(on, withVolumes({ beforeChange: true }))]).toEqual(["all", "all"]);
+  expect([
+    select(off, off),
+    select(on, withVolumes({ beforeChange: false }), {}, [worker]),
+    select(on, withVolumes({ beforeChange: true }), { skipsBackup: true }),
+    select(on, on, { isRestoring: true }),
+  ]).toEqual(["none", "none", "none", "none"]);
+});
+
+test("copies every volume that is not excluded", () => {
   expect(plan()).toMatchObject({ refusal: "", volumes: [DB], change: { from: V2, to: V3 } });
   const excluded = plan({ volumes: [{ ...DB, isExcluded: true }] });
   expect([excluded.refusal, excluded.change, excluded.text]).toEqual(["", undefined, expect.stringMatching(/excl/)]);
@@ -99,7 +122,7 @@ test.each<[string, Case]>([
   ["its directory is missing", { volumes: [] }],
 ])("refuses a change whose copy cannot be made, and says how to go on: %s", (reason, facts) => {
   expect(plan(facts).refusal).toContain(reason);
-  expect(plan(facts).refusal).toContain("set backup.volumes.beforeChange to false");
+  expect(plan(facts).refusal).toContain("pass --no-backup");
 });
 
 test("a rollback restores the copies of the version in the file, also after later attempts to fix the upgrade", () => {
@@ -174,7 +197,7 @@ test("an unfinished rollback refuses every other apply, unless copies are turned
   const changes = [rollbackAt("restoring"), UPGRADE];
   for (const other of [{ isChanging: false }, { rollsBack: true, to: V3 }])
     expect(plan({ changes, ...other }).refusal).toContain("the rollback of the data of shop is unfinished");
-  expect(plan({ changes, copiesFirst: false })).toMatchObject({ refusal: "", abandonsRollback: true });
+  expect(plan({ changes, copies: "none" })).toMatchObject({ refusal: "", abandonsRollback: true });
 });
 
 test("once a rollback has applied its settings, any other change may follow and starts its pods", () => {

@@ -15,9 +15,11 @@ import {
   type ReachableVolume,
   isUnfinished,
 } from "./model.ts";
-import { isSameRollback, selectChangesFrom } from "./select.ts";
+import { backsUpVolumes, isSameRollback, selectChangesFrom } from "./select.ts";
 
-export const WITHOUT_COPY_HINT = "to go on without a copy, set backup.volumes.beforeChange to false and apply again";
+export const WITHOUT_COPY_HINT = "to go on without a copy, pass --no-backup";
+
+const NOT_BACKED_UP = "no copy, because its machine does not back up volumes";
 
 /** The settings of an application that the document drops. */
 const REMOVED = { digest: "" } as const;
@@ -31,7 +33,7 @@ export function planApplications(snapshot: ApplicationSnapshot, nowMs: number): 
 }
 
 function planOne(snapshot: ApplicationSnapshot, facts: ApplicationFacts, nowMs: number): PlanParts {
-  const { copiesFirst, rollBack } = snapshot.request;
+  const { copies, rollBack } = snapshot.request;
   const changes = listChanges(snapshot, facts.name);
   const open = changes.find(isUnfinished);
   if (open !== undefined && rollBack.has(facts.name) && isSameRollback(open, changes, facts.to))
@@ -41,7 +43,7 @@ function planOne(snapshot: ApplicationSnapshot, facts: ApplicationFacts, nowMs: 
   // The data and the settings match again, so another change may follow, such as the fix for a hook that has failed.
   if (open.rollback.stage === "applying" && open.to.digest === facts.from?.digest)
     return { ...withNote(parts, "the pods that its last rollback has left stopped will start"), endsRollback: true };
-  if (copiesFirst || rollBack.size > 0) return { problems: [unfinishedError(facts.name, open)] };
+  if (copies !== "none" || rollBack.size > 0) return { problems: [unfinishedError(facts.name, open)] };
   const warning = "its unfinished rollback is GIVEN UP: its pods start, although only some data may be restored";
   return { ...withNote(parts, warning), abandonsRollback: true };
 }
@@ -55,7 +57,7 @@ function planChange(
   const { request, records } = snapshot;
   const { name, found } = facts;
   const isRollingBack = request.rollBack.has(name);
-  if (!isRollingBack && !request.copiesFirst)
+  if (!isRollingBack && request.copies === "none")
     return { notes: facts.isChanging ? describeLastCopies(snapshot, facts, nowMs) : [] };
   if (!found.ok || !records.ok) {
     const [cause] = [found, records].flatMap((result) => (result.ok ? [] : result.error));
@@ -69,7 +71,7 @@ function planChange(
 
 const unfinishedError = (name: string, { to }: ApplicationChange): AppError =>
   appError("busy", `the rollback of the data of ${name} is unfinished`, {
-    hint: `to finish it, run \`cctl cluster apply --rollback-data ${name}\` with ${to.version ?? "the same settings"} in the file; to give it up, set backup.volumes.beforeChange to false and run \`cctl cluster apply\` without that flag`,
+    hint: `to finish it, run \`cctl cluster apply --rollback-data ${name}\` with ${to.version ?? "the same settings"} in the file; to give it up, run \`cctl cluster apply --no-backup\` without that flag`,
   });
 
 const listChanges = ({ records }: ApplicationSnapshot, name: string): readonly ApplicationChange[] =>
@@ -92,12 +94,11 @@ function describeLastCopies(snapshot: ApplicationSnapshot, { found }: Applicatio
   const describe = ({ machine, state }: LocatedVolume): string => {
     if (state === undefined) return "its last copy is unknown, because its machine does not report it";
     if (state.good === undefined)
-      return machine?.status.volumeBackup?.schedule ? "no copy so far" : "no copy, because backup.volumes is not set";
+      return machine !== undefined && backsUpVolumes(machine) ? "no copy so far" : NOT_BACKED_UP;
     return `last copy ${formatShortDuration(Math.max(0, Math.round((nowMs - Date.parse(state.good.at)) / 1000)))} ago`;
   };
   const lines = found.value.volumes.map((volume) => `${formatPlace(volume)}: ${describe(locate(snapshot, volume))}`);
-  const advice = lines.length === 0 ? [] : ["to copy them before each change, set backup.volumes.beforeChange"];
-  return [...lines, ...advice, ...describeOtherClaims(found.value)];
+  return [...lines, ...describeOtherClaims(found.value)];
 }
 
 /** Returns the reasons why a machine cannot copy its volume. `otherwise` is the way on without that. */
@@ -107,8 +108,8 @@ function lintCopy({ name, node, machine, state }: LocatedVolume, otherwise?: str
   ];
   if (machine === undefined)
     return refuse(`its machine ${node} is not available`, `check that it is in service with \`cctl status ${node}\``);
-  if (machine.status.volumeBackup?.schedule === undefined)
-    return refuse(`${node} does not back up volumes yet`, "first apply backup.volumes on its own");
+  if (!backsUpVolumes(machine))
+    return refuse(`${node} does not back up volumes yet`, "first apply the backup settings on their own");
   if (state?.isExcluded === true) return refuse("it is in backup.volumes.exclude", "first take it out of that list");
   return state === undefined ? refuse(`its directory is missing`, `see \`cctl volume list ${node}\``) : [];
 }
@@ -117,9 +118,14 @@ function planCopy(snapshot: ApplicationSnapshot, facts: ApplicationFacts, found:
   const { from, to = REMOVED, isChanging } = facts;
   if (!isChanging || from === undefined) return {};
   const all = found.volumes.map((volume) => locate(snapshot, volume));
-  const wanted = all.filter(({ state }) => state?.isExcluded !== true);
+  const findExemption = ({ machine, state }: LocatedVolume): string | undefined => {
+    if (state?.isExcluded === true) return "no copy, because it is excluded from backups";
+    const isBackedUp = machine === undefined || backsUpVolumes(machine) || snapshot.request.copies === "all";
+    return isBackedUp ? undefined : NOT_BACKED_UP;
+  };
+  const wanted = all.filter((volume) => findExemption(volume) === undefined);
   const describe = (volume: LocatedVolume): string =>
-    `${formatPlace(volume)}: ${wanted.includes(volume) ? "copied first" : "no copy, because it is excluded from backups"}`;
+    `${formatPlace(volume)}: ${findExemption(volume) ?? "copied first"}`;
   return {
     notes: [...all.map(describe), ...describeOtherClaims(found)],
     problems: wanted.flatMap((volume) => lintCopy(volume, WITHOUT_COPY_HINT)),
@@ -160,12 +166,11 @@ function noCopiesError(name: string, changes: readonly ApplicationChange[]): App
   const details = changes.flatMap(({ from, copies }) =>
     copies.length === 0 ? [] : `found: ${from.version ?? "earlier settings"}, copied at ${formatEarliest(copies)}`,
   );
-  const first =
-    details.length > 0 ? "put the earlier settings into the file" : "set backup.volumes.beforeChange for later changes";
+  const first = details.length > 0 ? "put the earlier settings into the file; " : "";
   const other = "to restore another copy, use `cctl volume snapshots` and `cctl volume restore --stop-pods`";
   return appError("no-backup", `no copies were made before a change of ${name} from the settings in the file`, {
     details,
-    hint: `${first}; ${other}`,
+    hint: `${first}${other}`,
   });
 }
 

@@ -4,6 +4,34 @@ import type { ApplyAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { canonicalJson, isSameJson } from "../../lib/core/canonical-json.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import type { LiveNode } from "../engine/model.ts";
+import type { ApplicationRequest } from "./model.ts";
+
+export const backsUpVolumes = ({ status }: LiveNode): boolean => status.volumeBackup?.schedule !== undefined;
+
+export interface CopyOptions {
+  /** The documents of the machines that the apply covers, before and after it. */
+  readonly documents: readonly { readonly current: Document | undefined; readonly next: Document }[];
+  /** True with `--no-backup`. */
+  readonly skipsBackup: boolean;
+  /** A restore has just read its volumes from a backup, and must not stop because it cannot write one. */
+  readonly isRestoring?: boolean;
+}
+
+/** `machines` hold the volumes of the changing applications. Their documents may be no part of the apply. */
+export function selectCopies(
+  { documents, skipsBackup, isRestoring = false }: CopyOptions,
+  machines: readonly LiveNode[],
+): ApplicationRequest["copies"] {
+  const choices = documents.map(({ next }) => next.backup?.volumes?.beforeChange);
+  if (skipsBackup) return "none";
+  if (choices.includes(true)) return "all";
+  if (choices.includes(false) || isRestoring) return "none";
+  const backedUp = documents.filter(({ next }) => next.backup?.volumes !== undefined);
+  // An apply that turns the backups on must not change an application before they can be made.
+  if (backedUp.some(({ current }) => current !== undefined && current.backup?.volumes === undefined)) return "all";
+  return backedUp.length > 0 || machines.some(backsUpVolumes) ? "backed-up" : "none";
+}
 
 export function listChangedApplications(plans: readonly Pick<ApplyAnswer, "fields">[]): readonly string[] {
   const paths = plans.flatMap(({ fields }) => fields.map(({ path }) => path));

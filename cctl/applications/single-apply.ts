@@ -15,7 +15,7 @@ import { executeCopies } from "./copy.ts";
 import { discoverApplications } from "./discover.ts";
 import { formatApplicationPlan, planApplicationPhases } from "./phases.ts";
 import { executeStarts } from "./roll-back.ts";
-import { listChangedApplications } from "./select.ts";
+import { listChangedApplications, selectCopies } from "./select.ts";
 
 export interface CopyStep {
   /** Whole lines for the plan. */
@@ -33,6 +33,8 @@ interface PlannedApply {
   readonly text: string;
   /** Present if only these blocks of it are applied. */
   readonly blocks?: ApplyBody["blocks"];
+  /** True with `--no-backup`. */
+  readonly skipsBackup: boolean;
 }
 
 const parse = (text: string): Document | undefined =>
@@ -42,7 +44,7 @@ const parse = (text: string): Document | undefined =>
 export async function prepareCopyStep(
   context: CctlContext,
   changing: { readonly client: NodeClient; readonly plan: ApplyAnswer } | undefined,
-  { text, blocks }: PlannedApply,
+  { text, blocks, skipsBackup }: PlannedApply,
 ): Promise<Known<CopyStep>> {
   if (changing === undefined) return ok(NOTHING_TO_COPY);
   const { client, plan: answer } = changing;
@@ -50,10 +52,14 @@ export async function prepareCopyStep(
   const given = parse(text);
   // A node refuses to drop `volumes` while any exist.
   if (given !== undefined && given.volumes === undefined) return ok(NOTHING_TO_COPY);
-  const wanted = given?.backup?.volumes?.beforeChange;
   const controller = await inspectNode(client);
-  // A node's document may be too new for this client, which matters only if copies are asked for.
-  if (!controller.ok) return wanted === true || controller.error.code !== "document" ? controller : ok(NOTHING_TO_COPY);
+  // A node's document may be too new for this client, which matters only if copies are due.
+  if (!controller.ok) {
+    const isDue =
+      given !== undefined &&
+      selectCopies({ documents: [{ current: undefined, next: given }], skipsBackup }, []) !== "none";
+    return isDue || controller.error.code !== "document" ? controller : ok(NOTHING_TO_COPY);
+  }
   const { current } = controller.value;
   const merged = current && blocks ? mergeClusterWideBlocks(current.text, blocks) : ok(text);
   if (!merged.ok) return merged;
@@ -65,7 +71,9 @@ export async function prepareCopyStep(
     current: current.document,
     next,
     answers: [answer],
-    copiesFirst: (wanted ?? next.backup?.volumes?.beforeChange) === true,
+    // With `blocks`, the file's `beforeChange` counts although the controller keeps its own backup settings.
+    documents: [{ current: current.document, next: given?.backup?.volumes?.beforeChange === undefined ? next : given }],
+    skipsBackup,
     rollBack: new Set(),
     findMachine: (node) => findMachine(context, controller.value, node),
   });

@@ -7,6 +7,7 @@ import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
 import { refuseIfChangePending } from "../actions/confirm.ts";
+import { NO_BACKUP_FLAG } from "../cli/no-backup-flag.ts";
 import { prepareCopyStep } from "../applications/single-apply.ts";
 import { type PruneRequest, explainPruneRefusal, readPruneRequest, toPruneFields } from "../actions/prune.ts";
 import { requireRecordedTogether } from "../nodes/same-cluster.ts";
@@ -68,7 +69,11 @@ export async function rollOutDocumentToControllers(
       if (!noPendingChange.ok) return noPendingChange;
     }
   }
-  const copies = await prepareCopyStep(context, changed[0], { text: document.value.text, blocks: blocks.value });
+  const copies = await prepareCopyStep(context, changed[0], {
+    text: document.value.text,
+    blocks: blocks.value,
+    skipsBackup: flags.has(NO_BACKUP_FLAG.name),
+  });
   if (!copies.ok) return copies;
   if (copies.value.error !== undefined) return err(copies.value.error);
   const answers = new Map<string, ApplyAnswer>();

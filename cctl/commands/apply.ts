@@ -43,6 +43,7 @@ import {
   formatConfigStatus,
   listLockoutRiskFields,
 } from "../output/plan.ts";
+import { NO_BACKUP_FLAG } from "../cli/no-backup-flag.ts";
 import { prepareCopyStep } from "../applications/single-apply.ts";
 import { controllerFlag, prepareTaintsStep } from "./apply-taints.ts";
 import { selectChartFilesToSend } from "../cli/chart-files.ts";
@@ -86,6 +87,7 @@ export const applyCommands: readonly CctlCommand[] = [
       controllerFlag,
       secretFlagSpec,
       PRUNE_FLAG,
+      NO_BACKUP_FLAG,
       ownPatchFlag,
       tunnelFlag,
       JOIN_KUBERNETES_FLAG,
@@ -176,7 +178,8 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const plan = planned.value.json;
   const taints = await prepareTaintsStep(context, args, { worker: client.value, text: text.value, plan });
   if (!taints.ok) return taints;
-  const copies = await prepareCopyStep(context, { client: client.value, plan }, { text: text.value });
+  const skipsBackup = args.flags.has(NO_BACKUP_FLAG.name);
+  const copies = await prepareCopyStep(context, { client: client.value, plan }, { text: text.value, skipsBackup });
   if (!copies.ok) return copies;
   const formatPlan = (): string => formatApplyPlan(plan, label, context.paint) + copies.value.text;
   const isUnchanged = plan.status === "unchanged" && names.length === 0;

@@ -109,8 +109,8 @@ export const volumeBackupSchema = z
       .meta({
         class: "host",
         description:
-          "Whether an apply first copies the volumes of each add-on or manifest stack that it changes, so that you can go back with the data. If a copy fails, nothing changes. Default: false.",
-        examples: [true],
+          "Whether an apply first copies the volumes of each add-on or manifest stack that it changes, so that you can go back with the data. If a copy fails, nothing changes. Default: true.",
+        examples: [false],
       }),
     keep: integerRangeSchema(1, 10_000)
       .optional()

@@ -97,8 +97,8 @@ export function formatFailedUpgradeHint({ released, pause }: ChartState): string
       ? "fix the add-on and apply again"
       : "the upgrade is not retried; to try again, fix the cause and apply a change to the add-on, such as another timeout",
     `to go back without the data, put the add-on's previous settings (version ${released?.version}) into the file and apply it, but a migration may already have changed the data`,
-    `to go back with the data, apply that file with \`cctl cluster apply -f FILE --rollback-data ${released?.name}\`, which restores the copies that backup.volumes.beforeChange made before the change`,
-    "without that field, restore each claim on its own machine with `cctl volume restore --stop-pods`",
+    `to go back with the data, apply that file with \`cctl cluster apply -f FILE --rollback-data ${released?.name}\`, which restores the copies from before the change`,
+    "if none were made, restore each claim on its own machine with `cctl volume restore --stop-pods`",
   ].join("; ");
 }
 

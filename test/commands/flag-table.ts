@@ -11,7 +11,7 @@ export const PLAIN_FLAGS: Readonly<Record<string, string>> = {
   "access ssh add": "key",
   "access ssh revoke": "key",
   "addon remove": "plan",
-  apply: "if-match, kubernetes, own-patch",
+  apply: "if-match, kubernetes, no-backup, own-patch",
   backup: "recipient",
   "backup run": "file",
   "cluster apply": `acknowledge-pcr7, allow-version-skew, confirm-within, interface, key, kubeconfig, kubernetes,

@@ -44,7 +44,7 @@ let shop: Shop;
 let usual: ShopSettings = {
   version: "2.0.0",
   uploadsSize: "1Gi",
-  volumeBackup: { beforeChange: true },
+  volumeBackup: {},
   hasMailStack: true,
 };
 
@@ -62,7 +62,7 @@ const apply = async (edits: Partial<ShopSettings>, ...flags: readonly string[]):
   expectExit(await startApply(edits, ...flags), 0);
 
 const planWithoutCopyFirst = async (edits: Partial<ShopSettings>): Promise<string> =>
-  expectExit(await shop.startApply({ ...usual, ...edits, volumeBackup: {} }, "--dry-run"), 0);
+  expectExit(await shop.startApply({ ...usual, ...edits }, "--dry-run", "--no-backup"), 0);
 
 /** Expects a line that has both the claim and the pattern, in either order. */
 function expectLine(output: string, claim: string, pattern: string): void {
@@ -92,7 +92,7 @@ describeRealLifeNeeding([NEEDS_POSTGRES, "S3 server"])("an application with a da
     expect(await readRunningVersion(shop)).toBe("1.0.0");
   });
 
-  sideStep("has a plan that reports no copy, without beforeChange", async () => {
+  sideStep("has a plan that reports no copy, with --no-backup", async () => {
     const plan = await planWithoutCopyFirst({ version: "2.0.0" });
     for (const claim of CLAIMS) expectLine(plan, claim, "no copy");
   });
@@ -126,7 +126,7 @@ describeRealLifeNeeding([NEEDS_POSTGRES, "S3 server"])("an application with a da
       for (const text of [file, outputs.version1, outputs.version2]) expect(text).not.toContain(secret);
   });
 
-  sideStep("has a plan that gives the age of each copy, without beforeChange", async () => {
+  sideStep("has a plan that gives the age of each copy, with --no-backup", async () => {
     const plan = await planWithoutCopyFirst({ version: "3.0.0" });
     for (const claim of CLAIMS) expectLine(plan, claim, "last copy.*\\d");
     expect(plan).not.toContain("copy the volumes of");

@@ -119,7 +119,8 @@ function createSite() {
       current: documentOf(site.version),
       next: documentOf(version),
       answers: [{ fields }],
-      copiesFirst: true,
+      documents: [],
+      skipsBackup: false,
       rollBack: new Set(rollBack),
       findMachine: (name) => nodes.find(({ label }) => label === name),
     });
@@ -193,7 +194,7 @@ test("an interrupted rollback continues, restores once, and keeps a copy of the 
 
 test("a failed copy changes nothing, and a rollback then starts the pods again", async () => {
   const site = Object.assign(createSite(), { isBucketDown: true });
-  expect(await site.apply("3.0.0")).toMatch(/bucket is down[^]*set backup.volumes.beforeChange to false/);
+  expect(await site.apply("3.0.0")).toMatch(/bucket is down[^]*pass --no-backup/);
   expect(site).toMatchObject({ version: "2.0.0", changes: [] });
   site.isBucketDown = false;
   await site.apply("3.0.0");

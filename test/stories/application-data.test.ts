@@ -20,7 +20,7 @@ let site: ClusterSite;
 let records: Map<string, unknown>;
 let copyProblem: string | undefined;
 
-function write(version: string, beforeChange = true): void {
+function write(version: string, beforeChange?: false): void {
   const backup = { enabled: true, recipients: [recipient], volumes: { path: "/srv/data", beforeChange } };
   const all = { cluster: { name: "shop", endpoint: "10.0.0.50" }, volumes: {}, backup };
   const addons = [{ name: "shop", namespace: "shop", chart: "oci://r.example/shop", version }];
@@ -106,11 +106,13 @@ test.each([
 test("nothing changes after a failed copy, and the hint leads on without one", async () => {
   copyProblem = "the bucket is full";
   write("3.0.0");
-  expect((await site.apply()).err).toMatch(/the bucket is full[^]*set backup.volumes.beforeChange to false/);
+  expect((await site.apply()).err).toMatch(/the bucket is full[^]*pass --no-backup/);
   expect(site.documentOf("c1")?.addons[0]?.version).toBe("2.0.0");
-  write("3.0.0", false);
-  const applied = await site.apply();
+  const applied = await site.apply("--yes --no-backup");
   expect([applied.status, applied.out]).toEqual([0, expect.stringContaining("shop/db on w1: last copy")]);
+  write("4.0.0", false);
+  expect((await site.apply()).status).toBe(0);
+  expect(site.log).toEqual([`copy ${DB.path} on w1`, "change c1", "change c1"]);
 });
 
 test("cctl apply finds the volume's machine in the local node list, and changes nothing after a failed copy", async () => {
@@ -121,6 +123,10 @@ test("cctl apply finds the volume's machine in the local node list, and changes 
   copyProblem = undefined;
   expect((await site.cctl("apply c1 -f c1.yaml --yes")).out).toContain("shop/db copied as snapshot 01234567");
   expect(site.log).toEqual([`copy ${DB.path} on w1`, `copy ${DB.path} on w1`, "change c1"]);
+  site.log.length = 0;
+  site.operator.put("c1.yaml", text);
+  expect((await site.cctl("apply c1 -f c1.yaml --yes --no-backup")).status).toBe(0);
+  expect(site.log).toEqual(["change c1"]);
 });
 
 test("a machine that still runs copies its volumes before it is replaced, and is not reset without that copy", async () => {

@@ -23,7 +23,9 @@ export async function inspectApplications(
     current: controller.current.document,
     next: controller.document,
     answers: controllers.flatMap(({ answer }) => answer ?? []),
-    copiesFirst: machines.some(({ document }) => document.backup?.volumes?.beforeChange === true),
+    documents: machines.map(({ current, document }) => ({ current: current?.document, next: document })),
+    skipsBackup: request.skipsBackup === true,
+    isRestoring: request.restore !== undefined,
     rollBack: request.rollBackData,
     findMachine: (node) => machines.find(({ status }) => status.bootstrapped && status.hostname.toLowerCase() === node),
   });
