@@ -38,6 +38,7 @@ const ADDED_FIELDS: Readonly<Record<string, string>> = {
   "cluster.kubeletDirectory": "0.2",
   "backup.volumes": "0.2",
   "backup.volumes.beforeChange": "0.2.2",
+  "backup.volumes.enabled": "0.3",
   "backup.volumes.exclude": "0.2.1",
   "backup.volumes.excludeFiles": "0.2.1",
   "backup.volumes.overrides": "0.2.1",

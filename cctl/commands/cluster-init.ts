@@ -33,17 +33,13 @@ all:
     operators: [0.0.0.0/0, "::/0"]
     # members: [192.0.2.0/24] # Add the machines' subnet if one of them has no fixed IP address.
     # allow: [{ port: 443 }] # Add the ports of pods with hostNetwork.
-  # Uncomment this to back up the control plane and the volumes every day. Without it, a dead disk loses its volumes.
-  # backup:
-  #   enabled: true
-  #   recipients: [] # Add the public key that "cctl backup key" prints.
-  #   s3:
-  #     endpoint: https://s3.example.net
-  #     bucket: my-backups
-  #     accessKeyId: my-key-id
-  #     secretAccessKeyFrom: { file: /etc/corium/secrets/s3 } # Save the secret key as secrets/s3 next to this file.
-  #   volumes:
-  #     beforeChange: true # An application's volumes are also copied before each change, so that you can go back.
+  backup: # The control plane and the volumes are backed up every day, encrypted to the key of "cctl backup key".
+    s3:
+      endpoint: https://s3.example.net
+      bucket: my-backups
+      accessKeyId: my-key-id
+      secretAccessKeyFrom: { file: /etc/corium/secrets/s3 } # Save the secret key as secrets/s3 next to this file.
+    # volumes: { path: /srv/backups } # Without a bucket, copy the volumes to a directory on a second disk.
 
 # Fields for the roles controller and controller+worker. They override those above.
 controllers:

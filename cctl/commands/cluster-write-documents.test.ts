@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import { parse } from "yaml";
 import { buildClusterFileText, fakeMeshPublicKey } from "../../test/support/cluster-files.ts";
+import { parseClusterFile } from "../../config/cluster/load.ts";
 import { fakeHost, type FakeHost } from "../../test/support/fake-host.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
 
@@ -23,20 +24,11 @@ test("cluster init writes a valid file and never overwrites one", async () => {
   expect(validated).toMatchObject({ status: 0, all: "standard input: valid: cluster my-cluster with 4 machines\n" });
 });
 
-test("the backup block of cluster init is valid once uncommented, and asks for a key until it has one", async () => {
+test("cluster init writes a destination for the volumes of every machine", async () => {
   const host = fakeHost();
   const { out } = await runCctl(host, ["cluster", "init", "--output-file", "-"]);
-  const uncommented = out.replace(/^ {2}# backup:\n( {2}#.*\n)+/m, (block) => block.replaceAll(/^ {2}# /gm, "  "));
-  const withoutKey = await runCctl(host, ["validate", "-"], { stdin: uncommented });
-  expect(withoutKey).toMatchObject({ status: 0, all: expect.stringContaining("cctl backup key") });
-  const key = "age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a";
-  const withKey = uncommented.replace("recipients: []", `recipients: [${key}]`);
-  expect((await runCctl(host, ["validate", "-"], { stdin: withKey })).all).toBe(
-    "standard input: valid: cluster my-cluster with 4 machines\n",
-  );
-  expect((await runCctl(host, RENDER, { stdin: withKey })).status).toBe(0);
-  for (const name of ["controller-1", "worker-1"])
-    expect(parse((await read(host, `/out/${name}.yaml`)) ?? "").backup.volumes).toEqual({ beforeChange: true });
+  const machines = parseClusterFile(out, { nowMs: 0 }).cluster?.machines ?? [];
+  expect(machines.map(({ settings }) => settings.backup?.volumes !== undefined)).toEqual([true, true, true, true]);
 });
 
 test("the firewall of cluster init admits operators from any subnet, and only its machines as members", async () => {

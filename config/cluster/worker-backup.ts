@@ -1,19 +1,25 @@
+import { copiesVolumes, declinesVolumeBackups } from "../schema/volume-coverage.ts";
 import { mergeBlocks } from "./merge.ts";
-import { EMPTY_MAP, getTree, type MapTree, withTree } from "./tree.ts";
+import { EMPTY_MAP, getTree, type MapTree, toPlainValue, withTree } from "./tree.ts";
 
 const onlyBackup = (block: MapTree): MapTree => withTree(EMPTY_MAP, ["backup"], block.entries.get("backup"));
 
 /**
- * Adds `all.backup` to a worker's fields if that worker backs up volumes. `overlays` are the `workers` block and the
- * machine's document. The worker inherits no destination that it does not use, and so no needless credentials.
+ * Adds `all.backup` to a worker's fields if that worker backs up volumes, or if the file says that it does not.
+ * `overlays` are the `workers` block and the machine's document. The worker inherits no destination that it does not
+ * use, and so no needless credentials.
  */
 export function withWorkerBackup(fields: MapTree, all: MapTree, overlays: readonly MapTree[]): MapTree {
   const mergeInto = (base: MapTree): MapTree =>
     overlays.reduce((merged, overlay) => mergeBlocks(merged, onlyBackup(overlay)), onlyBackup(base));
-  const volumes = getTree(mergeInto(all), "backup", "volumes");
-  if (volumes === undefined) return fields;
+  const merged = withTree(mergeInto(all), ["volumes"], getTree(fields, "volumes"));
+  const written = toPlainValue(merged);
+  const volumes = getTree(merged, "backup", "volumes");
+  const isDeclined = declinesVolumeBackups(written) && (volumes ?? getTree(fields, "volumes")) !== undefined;
+  if (!isDeclined && !copiesVolumes(written)) return fields;
   const hasOwnBucket = overlays.some((overlay) => getTree(overlay, "backup", "s3") !== undefined);
-  const unused = ["path", "receiver", ...(getTree(volumes, "path") === undefined || hasOwnBucket ? [] : ["s3"])];
+  const usesBucket = hasOwnBucket || (!isDeclined && getTree(volumes, "path") === undefined);
+  const unused = ["path", "receiver", ...(usesBucket ? [] : ["s3"])];
   const inherited = unused.reduce((block, field) => withTree(block, ["backup", field], undefined), all);
   return withTree(fields, ["backup"], getTree(mergeInto(inherited), "backup"));
 }

@@ -54,10 +54,6 @@ export const DOCUMENT_FINDING_CODES = {
     severity: "warning",
     meaning: "further findings were omitted; this is an error if any of them is an error",
   },
-  "no-recipients": {
-    severity: "warning",
-    meaning: "backups are enabled, but there is no public key to encrypt them to",
-  },
   "unfilled-secret": { severity: "warning", meaning: "a secret is an unfilled variable or still encrypted" },
   "unfilled-value": { severity: "warning", meaning: "a value has an unfilled variable or is still encrypted" },
   "missing-file": { severity: "warning", meaning: "a chart file is not on this computer" },

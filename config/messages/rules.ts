@@ -71,12 +71,6 @@ export const crossFieldValidationMessages = {
       `${field} is set, but ${block} is not enabled`,
       `set ${block}.enabled: true, or remove ${field}`,
     ),
-  noRecipients: (): ValidationProblem =>
-    problem(
-      "no-recipients",
-      "no backups will be created: there is no public key to encrypt them to",
-      "add the key that `cctl backup key` prints to backup.recipients",
-    ),
   manyRecipients: (count: number, max: number): ValidationProblem =>
     problem(
       "value",

@@ -60,7 +60,7 @@ export const volumeBackupValidationMessages = {
     problem(
       "role",
       "a worker has no control plane to back up",
-      "add backup.volumes to back up its volumes, or move backup to the controllers' documents",
+      "add a volumes block to back up its volumes, or move backup to the controllers' documents",
     ),
   unusedOnWorker: (field: string): ValidationProblem =>
     problem(

@@ -21,11 +21,7 @@ test("refuses a private key among the recipients without printing it", () => {
 
 describe("backup", () =>
   testRuleCases([
-    [
-      "warns when backups are enabled without a recipient",
-      "role: single\nbackup: {enabled: true}\n",
-      "no-recipients backup.enabled",
-    ],
+    ["needs no recipient, because cctl supplies one", "role: single\nbackup: {}\n"],
     ["accepts a recipient", keys(KEY)],
     ["refuses a recipient with a typo", keys(KEY.replace("z7h", "zh7")), "value backup.recipients[0]"],
     ["refuses too many recipients", keys(...Array<string>(33).fill(KEY)), "value backup.recipients"],
@@ -79,25 +75,13 @@ describe("backup", () =>
       "keeps the settings of paused backups",
       "role: single\nbackup: {enabled: false, path: /srv/b, keep: 3, volumes: {}}\n",
     ],
-    [
-      "refuses other fields unless backups are enabled",
-      "role: single\nbackup: {path: /srv/b, keep: 3, schedule: hourly}\n",
-      "conflict backup.path",
-      "conflict backup.keep",
-      "conflict backup.schedule",
-    ],
-    ["accepts the default schedule while backups are disabled", "role: single\nbackup: {schedule: daily}\n"],
+    ["needs no enabled", "role: single\nbackup: {path: /srv/b, keep: 3, schedule: hourly}\n"],
     [
       "reports only enabled when it has the wrong type",
       "role: single\nbackup: {enabled: yes, keep: 3}\n",
       "type backup.enabled",
     ],
-    [
-      "refuses keep: 0",
-      "role: single\nbackup: {enabled: true, keep: 0}\n",
-      "no-recipients backup.enabled",
-      "value backup.keep",
-    ],
+    ["refuses keep: 0", "role: single\nbackup: {enabled: true, keep: 0}\n", "value backup.keep"],
   ]));
 
 describe("the address of an S3 bucket", () => {

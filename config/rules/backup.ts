@@ -14,29 +14,15 @@ import {
   checkUniqueNames,
 } from "./rule.ts";
 
-const FIELDS = ["recipients", "schedule", "path", "s3", "receiver", "volumes", "keep"];
 const S3 = ["backup", "s3"];
 
 export function validateBackupConfig(context: ValidationRuleContext): void {
   const { backup, role } = context.draft;
   if (backup === undefined || !context.isValidAt(["backup", "enabled"])) return;
-  // An explicit `false` pauses the backups, whereas a missing `enabled` was probably forgotten.
-  if (backup.enabled === false && context.given(["backup", "enabled"])) return;
-  if (backup.enabled !== true) {
-    for (const field of FIELDS.filter((name) => context.given(["backup", name]))) {
-      if (field === "schedule" && backup.schedule === "daily") continue;
-      context.report(["backup", field], crossFieldValidationMessages.notEnabled("backup", field));
-    }
-    return;
-  }
-  if (role === "worker" && !context.given(["backup", "volumes"]))
+  if (backup.enabled === false) return;
+  if (role === "worker" && !context.isRunning && !context.given(["volumes"]) && !context.given(["backup", "volumes"]))
     return context.report(["backup"], volumeBackupValidationMessages.workerWithoutVolumes());
   const count = backup.recipients?.length ?? 0;
-  // This is only a warning, because documents written before backups were implemented have no recipients and must stay
-  // valid.
-  if (count === 0 && context.isValidAt(["backup", "recipients"])) {
-    context.report(["backup", "enabled"], crossFieldValidationMessages.noRecipients());
-  }
   if (count > MAX_AGE_RECIPIENTS)
     context.report(["backup", "recipients"], crossFieldValidationMessages.manyRecipients(count, MAX_AGE_RECIPIENTS));
   if (backup.s3 === undefined) return;

@@ -2,6 +2,7 @@ import { findInnermost, isAtOrBelow, RESERVED_STATE_DIR_ENTRIES } from "../../li
 import type { ValidationProblem } from "../messages/codes.ts";
 import { volumeBackupValidationMessages as messages } from "../messages/volume-backup.ts";
 import { listDocumentMountPoints } from "../storage/mount-points.ts";
+import { copiesVolumes, hasEndpointPath } from "../schema/volume-coverage.ts";
 import { DEFAULT_VOLUMES_PATH, RESERVED_DIRECTORIES } from "../schema/volumes.ts";
 import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
@@ -36,11 +37,11 @@ function findPathProblem(context: ValidationRuleContext, path: string): Validati
 
 export function validateVolumeBackupConfig(context: ValidationRuleContext): void {
   const { backup, role, volumes } = context.draft;
-  if (backup?.enabled !== true || backup.volumes === undefined) return;
+  if (backup === undefined || !context.isValidAt(["backup", "enabled"]) || !copiesVolumes(context.draft)) return;
   for (const field of role === "worker" ? ["path", "receiver"] : []) {
     if (context.given(["backup", field])) context.report(["backup", field], messages.unusedOnWorker(field));
   }
-  const { directories = [] } = backup.volumes;
+  const { directories = [], overrides = [] } = backup.volumes ?? {};
   if (directories.length === 0 && !context.given(["volumes"]) && context.isValidAt(BLOCK))
     context.report(BLOCK, messages.nothingToCopy());
   const sources = volumes === undefined ? [] : [volumes.path ?? DEFAULT_VOLUMES_PATH];
@@ -50,7 +51,7 @@ export function validateVolumeBackupConfig(context: ValidationRuleContext): void
     if (found) context.report([...BLOCK, "directories", index], found);
     else sources.push(directory);
   }
-  for (const [index, { name }] of definedEntriesWithIndex(backup.volumes.overrides ?? [])) {
+  for (const [index, { name }] of definedEntriesWithIndex(overrides)) {
     if (name?.startsWith("/") === true && !directories.includes(name))
       context.report([...BLOCK, "overrides", index, "name"], messages.unlistedDirectory(name));
   }
@@ -81,6 +82,6 @@ function checkDestination(context: ValidationRuleContext, sources: readonly stri
   }
   if (context.given(field)) return;
   if (!context.given(["backup", "s3"])) context.report(field, messages.noDestination());
-  else if (s3?.endpoint !== undefined && /[^/]/.test(new URL(s3.endpoint).pathname))
+  else if (s3?.endpoint !== undefined && hasEndpointPath(s3.endpoint))
     context.report(["backup", "s3", "endpoint"], messages.endpointWithPath());
 }

@@ -3,6 +3,7 @@ import { parseNodeAddress } from "../../lib/core/node-address.ts";
 import { EXAMPLE_AGE_RECIPIENT, isAgeRecipient, MAX_AGE_RECIPIENTS, AGE_RECIPIENT_PATTERN } from "../values/age-key.ts";
 import { SCHEDULE_ZONE_NOTE } from "../messages/calendar.ts";
 import { invalidValueMessages } from "../messages/values.ts";
+import { getValueAtPath } from "../path.ts";
 import {
   absolutePathSchema,
   nonEmptyStringSchema,
@@ -15,6 +16,7 @@ import {
   httpOrHttpsUrlSchema,
   integerRangeSchema,
 } from "./fields.ts";
+import { copiesVolumes } from "./volume-coverage.ts";
 import { volumeBackupSchema } from "./volume-backup.ts";
 
 const recipient = checkedStringSchema(
@@ -138,12 +140,12 @@ const receiver = z
 const backupFields = z.strictObject({
   enabled: z
     .boolean()
-    .default(false)
+    .default(true)
     .meta({
       class: "host",
-      description: "Whether to create backups on a schedule.",
-      rule: "required with the other backup fields; false pauses backups, and those fields are ignored",
-      examples: [true],
+      description: "Whether to create backups on a schedule. A document without a backup block has none.",
+      rule: "false pauses backups, and the other fields are ignored",
+      examples: [false],
     }),
   recipients: z
     .array(recipient)
@@ -152,7 +154,7 @@ const backupFields = z.strictObject({
       class: "host",
       isSet: true,
       description:
-        "The operators' age public keys. Any one of their private keys can decrypt a backup. Without a recipient, no backups are created.",
+        "The operators' age public keys. Any one of their private keys can decrypt a backup. Default: cctl keeps the nodes' list, or supplies your key. Without a recipient, no backups are created.",
       rule: `at most ${MAX_AGE_RECIPIENTS} keys, as printed by \`cctl backup key\``,
       examples: [[EXAMPLE_AGE_RECIPIENT]],
     }),
@@ -182,17 +184,17 @@ const backupFields = z.strictObject({
     }),
 });
 
+/** Leaves out a block that backs up nothing, and gives it `volumes` exactly if volumes are copied. */
+function normalizeBackup(block: object | undefined, document: Readonly<Record<string, unknown>>): object | undefined {
+  if (block === undefined || getValueAtPath(block, ["enabled"]) === false) return undefined;
+  if (copiesVolumes(document)) return { ...block, volumes: getValueAtPath(block, ["volumes"]) ?? {} };
+  return document["role"] === "worker" ? undefined : { ...block, volumes: undefined };
+}
+
 export const backupSchema = backupFields.meta({
-  normal: (block?: { enabled?: boolean }) => (block?.enabled === true ? block : undefined),
-  assumed: backupFields.parse({}),
+  normal: normalizeBackup,
+  assumed: backupFields.parse({ enabled: false }),
   description: "Backups of the control plane and of volumes.",
-  rule: "on a worker, requires backup.volumes",
-  examples: [
-    {
-      enabled: true,
-      recipients: [EXAMPLE_AGE_RECIPIENT],
-      schedule: "*-*-* 01:30:00 America/Los_Angeles",
-      path: "/srv/data/backups",
-    },
-  ],
+  rule: "on a worker, only volumes are backed up",
+  examples: [{ schedule: "*-*-* 01:30:00 America/Los_Angeles", path: "/srv/data/backups" }],
 });

@@ -50,6 +50,18 @@ const override = z.strictObject({
 
 export const volumeBackupSchema = z
   .strictObject({
+    enabled: z
+      .boolean()
+      .optional()
+      .meta({
+        class: "host",
+        // A parsed document has this block only while volumes are copied.
+        normal: () => undefined,
+        description:
+          "Whether to copy the volumes. Default: true on a node that has volumes and a destination for them, which is backup.s3 or backup.volumes.path.",
+        rule: "with false, the other fields of backup.volumes are ignored",
+        examples: [false],
+      }),
     path: absolutePathSchema.optional().meta({
       class: "host",
       description: "Directory that receives the copies. Default: they go to backup.s3.",

@@ -129,6 +129,7 @@ function workloads(generator: GeneratorState): PlainMap {
       })),
       ...maybe(generator, "volumes", () => ({
         path: "/mnt/copies a%b",
+        ...maybe(generator, "enabled", () => pickRandom(generator.draw, [true, false])),
         ...maybe(generator, "directories", () => ["/srv/up loads", "/opt/ü"]),
         ...maybe(generator, "consistency", () => pickRandom(generator.draw, ["live", "paused"])),
         ...maybe(generator, "maxPauseSeconds", () => pickRandom(generator.draw, [1, 600])),

@@ -10,10 +10,16 @@ import { listInterface } from "./interface.ts";
 
 const readCompressed = (path: string): string => gunzipSync(readFixture(path)).toString();
 
+/** The lines of that interface which were removed on purpose. The changelog gives the upgrade step of each. */
+const DELIBERATE_BREAKS: readonly string[] = [
+  // cctl supplies the key, and a node without one is degraded.
+  "finding no-recipients: warning",
+];
+
 test("every command, flag, route, field, code and metric of cb540977 still exists", () => {
   const current = listInterface();
   const released = readCompressed("cb540977/interface.txt.gz").trimEnd().split("\n");
-  expect(released.filter((line) => !current.has(line))).toEqual([]);
+  expect(released.filter((line) => !current.has(line)).toSorted()).toEqual(DELIBERATE_BREAKS.toSorted());
 });
 
 test("every health check of cb540977 keeps its code and its name", () => {

@@ -19,7 +19,6 @@ const ruleSamples: Samples<typeof crossFieldValidationMessages> = {
   patchOnWorker: [[]],
   haRole: [["single"]],
   notEnabled: [["backup", "keep"]],
-  noRecipients: [[]],
   manySenders: [[70, 64]],
   duplicateSender: [[]],
   imagesWithoutPods: [[]],

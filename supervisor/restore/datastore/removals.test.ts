@@ -130,7 +130,7 @@ test("needs a choice if the document would take the volumes from another destina
 
 test("needs a choice if the document would leave copies unrestored", () => {
   const before = backingUp({ directories: ["/var/lib/shop"] });
-  expect(compare(before, backingUp()).conflicts).toMatchObject([{ subject: "backup.volumes" }]);
+  expect(compare(before, backingUp({ enabled: false })).conflicts).toMatchObject([{ subject: "backup.volumes" }]);
   expect(compare(before, backingUp({})).conflicts).toMatchObject([{ subject: "backup.volumes.directories" }]);
   expect(compare(backingUp({}), before).conflicts).toEqual([]);
 });
