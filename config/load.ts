@@ -6,7 +6,7 @@ import type { Document } from "./document.ts";
 import { collectSecretValues, maskKnownSecrets } from "./secrets/known-secrets.ts";
 import { withForeignFormHint } from "./findings/foreign-forms.ts";
 import { reparseFreeFormAsYaml11 } from "./yaml/free-form-maps.ts";
-import { DOCUMENT_FINDING_CODES } from "./messages/codes.ts";
+import { getProblemSeverity } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { hasCommentBelow, addPasteArtifactHints } from "./findings/paste-artifacts.ts";
 import { formatDocumentPath, getValueAtPath, type DocumentFieldPath } from "./path.ts";
@@ -115,7 +115,7 @@ function decodeAndValidate(text: string | Uint8Array, options: ParseDocumentOpti
   };
   if (decoded.root === undefined) {
     const causes = explainWrappedText(text) ?? decoded.problems;
-    const placed = addPasteArtifactHints(toPositionedFindings(decoded, causes, options.file), text);
+    const placed = addPasteArtifactHints(toPositionedFindings(decoded, causes, options), text);
     return { ...limitFindings(explainEncryptedFile(placed, text)), positionOf };
   }
   const found = checkRules(decoded, problems, value, {
@@ -123,7 +123,7 @@ function decodeAndValidate(text: string | Uint8Array, options: ParseDocumentOpti
     hasCommentBelow: (path) => hasCommentBelow(text, positionOf(formatDocumentPath(path))),
   });
   const reported = dropSupersededWarnings([...problems, ...found]);
-  const all = addPasteArtifactHints(toPositionedFindings(decoded, reported, options.file), text);
+  const all = addPasteArtifactHints(toPositionedFindings(decoded, reported, options), text);
   const result = { ...limitFindings(explainEncryptedFile(all, text)), raw: decoded.root, positionOf };
   if (all.some(({ severity }) => severity === "error")) return result;
   return { ...result, document: withDocumentDefaults(value as DocumentBeforeDefaults) };
@@ -144,8 +144,9 @@ function dropSupersededWarnings(problems: readonly DocumentProblem[]): readonly 
   return problems.filter(({ code, path }) => (code !== "no-value" && code !== "unfilled-value") || isValidAt(path));
 }
 
+/** Lists the values that no rule can read. One that a running node may have is not among them. */
 const listErrorPaths = (problems: readonly DocumentProblem[]): readonly DocumentFieldPath[] =>
-  problems.filter(({ code }) => DOCUMENT_FINDING_CODES[code].severity === "error").map(({ path }) => path);
+  problems.filter((found) => getProblemSeverity(found, true) === "error").map(({ path }) => path);
 
 function checkRules(
   decoded: DecodedYaml,
@@ -211,7 +212,7 @@ function removeInvalidValues(value: unknown, errors: readonly DocumentFieldPath[
 function toPositionedFindings(
   decoded: DecodedYaml,
   problems: readonly DocumentProblem[],
-  file: string | undefined,
+  { file, nowMs }: ParseDocumentOptions,
 ): readonly Finding[] {
   const secrets = problems.length === 0 ? [] : collectSecretValues(decoded.root);
   const seen = new Set<string>();
@@ -228,7 +229,7 @@ function toPositionedFindings(
         const { code } = found;
         const message = maskKnownSecrets(found.message, secrets);
         const hint = found.hint === undefined ? undefined : maskKnownSecrets(found.hint, secrets);
-        const { severity } = DOCUMENT_FINDING_CODES[code];
+        const severity = getProblemSeverity(found, Number.isNaN(nowMs));
         const path = formatDocumentPath(maskSecretKeysInPath(found.path));
         const at = { ...(file === undefined ? {} : { file }), ...decoded.positionOf(offset) };
         return { severity, code, path, message, ...(hint === undefined ? {} : { hint }), ...at };

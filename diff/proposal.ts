@@ -1,7 +1,11 @@
-/** Parses the document of an apply on a node that already runs one. */
+/**
+ * Spares the values that a node or a backup already has. A rule that a later release adds refuses only a new value, so
+ * that it never stops an apply, an upgrade, a restore, a rehearsal or a replacement.
+ */
 import type { Document } from "../config/document.ts";
+import { CLUSTER_WIDE_BLOCKS } from "../config/edit/with-blocks.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../config/load.ts";
-import type { Finding } from "../lib/core/finding.ts";
+import { type Finding, hasErrors } from "../lib/core/finding.ts";
 import { isSameJson } from "../lib/core/canonical-json.ts";
 
 export interface ParsedProposedDocument {
@@ -10,23 +14,74 @@ export interface ParsedProposedDocument {
   readonly document?: Document;
 }
 
-/**
- * Parses a proposed document and downgrades errors in unchanged fields to warnings. A certificate that has expired or
- * is not valid yet, or a value that only a newer release rejects, must not block unrelated changes.
- */
-export function parseProposedDocument<Text>(
-  parse: (text: Text, nowMs: number) => ParsedProposedDocument,
+/** With the value `accept`, a machine that is not in service takes values that only a new document may not have. */
+export const EARLIER_VALUES_HEADER = "Corium-Earlier-Values";
+
+type Parse<Text, Parsed> = (text: Text, nowMs: number) => Parsed;
+
+/** Parses a document, and turns into warnings the errors that only a new document has and that `isSpared` selects. */
+function parseSparing<Text, Parsed extends ParsedProposedDocument>(
+  parse: Parse<Text, Parsed>,
   text: Text,
-  { running, nowMs }: { readonly running: Document; readonly nowMs: number },
-): ParsedProposedDocument {
+  nowMs: number,
+  isSpared: (finding: Finding, proposal: Document) => boolean,
+): Parsed {
   const parsed = parse(text, nowMs);
   if (parsed.document !== undefined) return parsed;
   const { document: proposal } = parse(text, NOW_MS_FOR_APPLIED_DOCUMENT);
   if (proposal === undefined) return parsed;
   const findings = parsed.findings.map((finding): Finding =>
-    isUnchangedField(finding.path, proposal, running) ? { ...finding, severity: "warning" } : finding,
+    isSpared(finding, proposal) ? { ...finding, severity: "warning" } : finding,
   );
-  return findings.some(({ severity }) => severity === "error") ? { findings } : { findings, document: proposal };
+  return { ...parsed, findings, ...(!hasErrors(findings) && { document: proposal }) };
+}
+
+/**
+ * Parses a proposed document and downgrades errors in unchanged fields to warnings. A certificate that has expired or
+ * is not valid yet, or a value that only a newer release rejects, must not block unrelated changes.
+ */
+export const parseProposedDocument = <Text>(
+  parse: Parse<Text, ParsedProposedDocument>,
+  text: Text,
+  { running, nowMs }: { readonly running: Document; readonly nowMs: number },
+): ParsedProposedDocument =>
+  parseSparing(parse, text, nowMs, ({ path }, proposal) => isUnchangedField(path, proposal, running));
+
+/** A first boot cannot succeed with an expired certificate, even if an earlier machine ran with it. */
+export const stopsEveryFirstBoot = ({ code }: Finding): boolean => code === "expired";
+
+/** Parses the document of a first boot whose values somebody else compares, or has compared, with the earlier ones. */
+export const parseWithEarlierValues = <Text, Parsed extends ParsedProposedDocument>(
+  parse: Parse<Text, Parsed>,
+  text: Text,
+  nowMs: number,
+): Parsed => parseSparing(parse, text, nowMs, (finding) => !stopsEveryFirstBoot(finding));
+
+/** Parses the document with which a blank machine restores or rehearses a backup. */
+export const parseRestoredDocument = (
+  parse: Parse<string, ParsedProposedDocument>,
+  text: string,
+  { backedUp, nowMs }: { readonly backedUp: Document | undefined; readonly nowMs: number },
+): ParsedProposedDocument =>
+  parseSparing(
+    parse,
+    text,
+    nowMs,
+    (finding, proposal) =>
+      !stopsEveryFirstBoot(finding) && mayHaveRunBefore(finding.path, proposal, backedUp ? [backedUp] : []),
+  );
+
+export const isClusterWideField = (path: string): boolean =>
+  CLUSTER_WIDE_BLOCKS.some((block) => block === path.split(/[.[]/)[0]);
+
+/**
+ * Returns true unless the known documents show that a value is new to a machine that is restored or replaced. If the
+ * machine's own document is lost, the others speak only for the cluster-wide blocks.
+ */
+export function mayHaveRunBefore(path: string, proposal: Document, known: readonly Document[]): boolean {
+  const own = known.filter(({ node }) => node.name === proposal.node.name);
+  const witnesses = isClusterWideField(path) ? known : own;
+  return witnesses.length === 0 || witnesses.some((earlier) => isUnchangedField(path, proposal, earlier));
 }
 
 /**

@@ -39,28 +39,13 @@ export function renderK0sConfig(
   input: Omit<FirstBootChoices, "vrrpInterface"> & { readonly document: Document },
 ): RenderedK0sConfig {
   const { document, addresses } = input;
-  const lint = (): readonly Finding[] =>
-    lintClusterConfig(
-      buildPatchedClusterConfig(document, addresses),
-      document.k0s.patch,
-      addresses.unicastSourceIp !== undefined,
-    );
-  // A node without a role renders nothing, but its patch is still linted so that mistakes show early.
-  if (document.role === undefined) {
-    const isPatched = Object.keys(document.k0s.patch).length > 0;
-    return { files: [], installArgv: null, findings: isPatched ? lint() : [] };
-  }
+  // Validation has refused the new values, and one that a node already has must always render.
+  const findings = lintK0sSettings(document, addresses).map((found): Finding => ({ ...found, severity: "warning" }));
+  if (document.role === undefined) return { files: [], installArgv: null, findings };
   const files: RenderedFile[] = [];
-  const findings: Finding[] = [];
   if (document.role !== "worker") {
-    const config = buildClusterConfig(document, addresses);
-    files.push({ path: K0S_CONFIG_PATH, mode: PRIVATE_MODE, content: formatPortableYaml(config) });
-    findings.push(
-      ...lint(),
-      ...lintControllerLoadBalancing(document, config),
-      ...lintHelmCharts(config, document.k0s.patch),
-    );
-    findings.push(...lintHelmRepositories(config, document));
+    const content = formatPortableYaml(buildClusterConfig(document, addresses));
+    files.push({ path: K0S_CONFIG_PATH, mode: PRIVATE_MODE, content });
   }
   if (joinsExistingCluster(document)) {
     const field = document.join?.tokenFrom === undefined ? "join.token" : "join.tokenFrom";
@@ -68,4 +53,21 @@ export function renderK0sConfig(
   }
   files.push(...renderManifests(document), ...renderAddressWaitDropIn(document, addresses));
   return { files, installArgv: k0sInstallArgv(document, addresses, input.isAutopilotOff), findings };
+}
+
+/** Checks what k0s will read. An error applies only to a value that the node does not have yet. */
+export function lintK0sSettings(document: Document, addresses: FirstBootChoices["addresses"]): readonly Finding[] {
+  const { patch } = document.k0s;
+  // A node without a role renders nothing, but its patch is still linted so that mistakes show early.
+  if (document.role === "worker" || (document.role === undefined && Object.keys(patch).length === 0)) return [];
+  const patched = buildPatchedClusterConfig(document, addresses);
+  const findings = lintClusterConfig(patched, patch, addresses.unicastSourceIp !== undefined);
+  if (document.role === undefined) return findings;
+  const config = buildClusterConfig(document, addresses);
+  return [
+    ...findings,
+    ...lintControllerLoadBalancing(document, config),
+    ...lintHelmCharts(config, patch),
+    ...lintHelmRepositories(config, document),
+  ];
 }

@@ -10,6 +10,7 @@ import { checkDocumentOffline } from "./check-document.ts";
 import { validateFoundDocument } from "../supervisor/first-boot/load-document.ts";
 import { validateCommand } from "./offline.main.ts";
 import { renderCommand } from "./render.main.ts";
+import { createInMemoryState } from "../state/open.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "corium-check-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -42,7 +43,7 @@ describe("a k0s version that is not in the release's lock file", () => {
     };
     const found = { kind: "found", origin, sha256: "", pinned: false, notes: [] } as const;
     const read = await validateFoundDocument(
-      { host: fakeHost({ nowMs }), reporter },
+      { host: fakeHost({ nowMs }), state: createInMemoryState(), reporter },
       { ...found, text: `users: [{name: ops}]\ncorium:\n  ${text.replaceAll("\n", "\n  ").trimEnd()}\n` },
     );
     expect(read.ok).toBe(true);

@@ -10,6 +10,7 @@ import type { CctlContext } from "./context.ts";
 import { listChartFiles } from "../../config/kubernetes/chart-files.ts";
 import type { LocalChartFile } from "../../offline/read-chart-files.ts";
 import { readLocalChartFiles } from "./chart-files.ts";
+import { parseWithEarlierValues } from "../../diff/proposal.ts";
 
 export interface DocumentFile {
   /** The text to send. It has no merge keys, so that an older node, or one that rolls back, can read it. */
@@ -27,18 +28,21 @@ export interface DocumentFile {
 
 /**
  * Reads and validates a document. Certificate expiry is checked only for a new node, because only a node in service
- * knows which expired certificates it already runs with.
+ * knows which expired certificates it already runs with. A successor is a blank machine that restores a backup or
+ * replaces a node, and may have the values that these had.
  */
 export async function readValidatedDocument(
   context: CctlContext,
   file: string,
-  target: "new node" | "node in service",
+  target: "new node" | "successor" | "node in service",
 ): Promise<Result<DocumentFile, AppError>> {
   const read = await readCheckedFile(context, file, {
-    checksExpiry: target === "new node",
+    checksExpiry: target !== "node in service",
     consequence: "nothing was sent",
     check(text, options) {
-      const { findings, document } = checkDocumentOffline(text, options);
+      const check = (each: string, nowMs: number) => checkDocumentOffline(each, { ...options, nowMs });
+      const { findings, document } =
+        target === "successor" ? parseWithEarlierValues(check, text, options.nowMs) : check(text, options.nowMs);
       return { findings, value: document };
     },
   });

@@ -104,7 +104,8 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
     pin !== undefined && claims.value.every(({ fingerprint }) => fingerprint !== pin.fingerprint);
   // A rehearsal checks the file as a restore onto blank machines does.
   const isAnyMachineKnown = spare.value === undefined && machines.some(({ pin }) => isKnown(pin));
-  const reported = reportDeferredErrors(context, cluster.value, isAnyMachineKnown);
+  const hasBackup = request.value.restore !== undefined || spare.value !== undefined;
+  const reported = reportDeferredErrors(context, cluster.value, { isAnyMachineKnown, hasBackup });
   if (!reported.ok) return reported;
   const installedMacs = new Set(
     machines.flatMap(({ machine, pin }) => {

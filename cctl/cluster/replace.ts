@@ -31,6 +31,7 @@ import { countMinorSteps } from "../../lib/bundle/k0s-change.ts";
 import { JOIN_KUBERNETES_FLAG, readK0sConsent, toK0sConsentHeader } from "../cli/k0s-consent.ts";
 import { formatK0sChange, formatWorkerK0s } from "../output/k0s-change.ts";
 import { KUBERNETES_UPGRADE_NOTE, UNREPORTED_K0S_WARNING, checkJoinVersion } from "./join-version.ts";
+import { EARLIER_VALUES_HEADER } from "../../diff/proposal.ts";
 
 export const clusterReplaceCommand: CctlCommand = {
   words: ["cluster", "replace"],
@@ -93,6 +94,9 @@ async function replaceNode(context: CctlContext, args: ParsedArguments): Promise
   });
 }
 
+/** The old node's document is lost with it, so any of the new one's values may have run before. */
+const SUCCESSOR_HEADERS = { [EARLIER_VALUES_HEADER]: "accept" };
+
 /** Runs every check that could refuse the replacement, before the old node is removed. */
 async function planReplacement(context: CctlContext, args: ParsedArguments): Promise<Result<Replacement, AppError>> {
   const [old = "", next = ""] = args.positionals;
@@ -107,7 +111,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
     });
   }
   if (file === undefined || addresses.length === 0) return fail("usage", "replace requires --file FILE and --via ADDR");
-  const document = await readValidatedDocument(context, file, "new node");
+  const document = await readValidatedDocument(context, file, "successor");
   if (!document.ok) return document;
   const tokenName = document.value.secretFiles.find(({ field }) => field.startsWith("join.token"))?.name;
   if (tokenName === undefined) {
@@ -178,7 +182,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
     text: document.value.text,
     secrets: secrets.value,
     tokenName,
-    headers: toK0sConsentHeader(consent),
+    headers: { ...toK0sConsentHeader(consent), ...SUCCESSOR_HEADERS },
   };
   const phases: readonly ReplacePhase[] = [
     // These go first, so that the old node stays in the cluster if the new one refuses them.
@@ -233,7 +237,11 @@ async function checkNewNode(
       hint: "the new node must be installed and claimed, and must not have joined a cluster; if only the unicast peers remain to be updated, run `cctl cluster vrrp-peers`",
     });
   }
-  const planned = await client.post("/v1/config?dryRun=true", { document: text, ...(setup && { secrets }) });
+  const planned = await client.post(
+    "/v1/config?dryRun=true",
+    { document: text, ...(setup && { secrets }) },
+    SUCCESSOR_HEADERS,
+  );
   if (!planned.ok) return planned;
   const plan = planned.value.json;
   const { role, missingSecrets = [], firstBoot } = plan;

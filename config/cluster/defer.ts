@@ -46,7 +46,8 @@ export function checkAddressConflicts(
     const finding = { ...toFileFinding(decoded, problem), ...(file && { file }) };
     if (defersErrors !== true || !isError(finding)) conflicts.push(finding);
     else
-      for (const { machine, field } of uses) deferred.get(machine)?.push({ finding, field: formatDocumentPath(field) });
+      for (const { machine, field } of uses)
+        deferred.get(machine)?.push({ finding, field: formatDocumentPath(field), isAddressConflict: true });
   }
   return { machines: [...deferred].map(([machine, deferredErrors]) => ({ ...machine, deferredErrors })), conflicts };
 }

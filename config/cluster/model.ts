@@ -42,6 +42,7 @@ export interface DeferredError {
   readonly finding: Finding;
   /** The path of the value in the machine's `settings`. */
   readonly field: string;
+  readonly isAddressConflict?: true;
 }
 
 export interface ClusterMesh {

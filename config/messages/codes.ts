@@ -2,6 +2,8 @@
  * Lists every code that a document finding can have. The codes are a public contract (docs/reference/findings.md is
  * generated from them), so never change the meaning of one.
  */
+import type { Severity } from "../../lib/core/finding.ts";
+
 export const DOCUMENT_FINDING_CODES = {
   unreadable: { severity: "error", meaning: "the file does not exist or cannot be read" },
   "not-yaml": { severity: "error", meaning: "the file cannot be parsed as a single YAML 1.2 document" },
@@ -108,7 +110,14 @@ export const DOCUMENT_FINDING_CODES = {
     meaning: "two machines have the same address, which works only on separate networks",
   },
   overruled: { severity: "warning", meaning: "a field has no effect, because another field overrides it" },
-} as const satisfies Readonly<Record<string, { readonly severity: "error" | "warning"; readonly meaning: string }>>;
+} as const satisfies Readonly<Record<string, FindingKind>>;
+
+interface FindingKind {
+  readonly severity: Severity;
+  /** Set for an error that earlier releases accepted. It is a warning in a document that a node runs. */
+  readonly sparesRunning?: true;
+  readonly meaning: string;
+}
 
 export type DocumentFindingCode = keyof typeof DOCUMENT_FINDING_CODES;
 
@@ -117,6 +126,13 @@ export interface ValidationProblem {
   readonly code: DocumentFindingCode;
   readonly message: string;
   readonly hint?: string;
+  /** Makes this a warning whatever its code, because the value may be meant, or may do no harm. */
+  readonly isUncertain?: true;
+}
+
+export function getProblemSeverity({ code, isUncertain }: ValidationProblem, isRunning: boolean): Severity {
+  const { severity, sparesRunning }: FindingKind = DOCUMENT_FINDING_CODES[code];
+  return isUncertain === true || (isRunning && sparesRunning === true) ? "warning" : severity;
 }
 
 export const problem = (code: DocumentFindingCode, message: string, hint?: string): ValidationProblem =>

@@ -1,6 +1,6 @@
 import type { ValidationProblem } from "./codes.ts";
 
-export type NetworkArgProblem = Required<ValidationProblem>;
+export type NetworkArgProblem = HintedProblem;
 
 const FORMS = {
   ip: "ip=dhcp, ip=INTERFACE:dhcp or ip=ADDRESS::GATEWAY:NETMASK:HOSTNAME:INTERFACE:none, e.g. ip=192.0.2.9::192.0.2.1:255.255.255.0::eno1:none; put IPv6 addresses in brackets",
@@ -16,6 +16,8 @@ const FORMS = {
 export type NetworkArgName = keyof typeof FORMS;
 
 /** Messages about kernel arguments that configure the network. They show no values, like all others about arguments. */
+type HintedProblem = ValidationProblem & { readonly hint: string };
+
 export const networkArgMessages = {
   invalid: (name: NetworkArgName, reason: string): NetworkArgProblem => ({
     code: "value",

@@ -2,7 +2,8 @@
  * Turns an error about a certificate's dates into a wait for the right time. A machine with a dead clock battery starts
  * at the image's build time, so until its clock is verified such an error says nothing about the certificate.
  */
-import { type ParsedDocument, parseDocument } from "../../config/load.ts";
+import type { ParsedDocument } from "../../config/load.ts";
+import { parseWithEarlierValues } from "../../diff/proposal.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
 import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -11,6 +12,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { isClockVerified, readImageBuildTimeMs } from "../machine/read-clock.ts";
 import { SET_TIME_HINT, WRONG_CLOCK_MESSAGE_PREFIX, formatIsoMinute } from "./clock.ts";
 import type { RemoteWait } from "./remote-wait.ts";
+import { parseNodeDocument } from "../../offline/check-document.ts";
 
 export interface ParsedFirstBootDocument extends ParsedDocument {
   /** Set if the document is valid at another time than the clock reads. It must not be applied until this is gone. */
@@ -22,16 +24,24 @@ const isDateFinding = ({ severity, code }: Finding): boolean => severity === "er
 /**
  * Parses a document that the node does not run yet. A certificate is an error only if it has certainly expired. One
  * that is not valid yet is always waited for, because even an NTP server can be wrong for a while after a blackout.
+ * A document that the API has accepted may have the values of a backup, or of a machine that this one replaces.
  */
-export async function parseFirstBootDocument(host: Host, text: string, file: string): Promise<ParsedFirstBootDocument> {
-  const options = { file, nowMs: host.clock.nowMs(), k0sVersions: listedK0sVersions };
-  const parsed = parseDocument(text, options);
+export async function parseFirstBootDocument(
+  host: Host,
+  { text, origin, isAccepted }: { readonly text: string; readonly origin: string; readonly isAccepted?: boolean },
+): Promise<ParsedFirstBootDocument> {
+  const parseAt = (atMs: number, allowsFutureCa: boolean): ParsedDocument => {
+    const parse = (each: string, nowMs: number) =>
+      parseNodeDocument(each, { file: origin, nowMs, allowsFutureCa, k0sVersions: listedK0sVersions });
+    return isAccepted === true ? parseWithEarlierValues(parse, text, atMs) : parse(text, atMs);
+  };
+  const parsed = parseAt(host.clock.nowMs(), false);
   const finding = parsed.findings.find(isDateFinding);
   if (finding === undefined) return parsed;
   const isVerified = await isClockVerified(host);
   // The clock is read again, because it may have been corrected just now.
   const earliestMs = Math.min(host.clock.nowMs(), isVerified ? Infinity : await readImageBuildTimeMs(host));
-  const atEarliest = parseDocument(text, { ...options, nowMs: earliestMs, allowsFutureCa: true });
+  const atEarliest = parseAt(earliestMs, true);
   if (atEarliest.findings.some(isDateFinding)) return parsed;
   const hint = isVerified ? "check the NTP server or the time that was set" : SET_TIME_HINT;
   const timeWaitMessage = `${WRONG_CLOCK_MESSAGE_PREFIX}: ${finding.path}: ${finding.message}; ${hint}; if the date is correct, replace the certificate`;

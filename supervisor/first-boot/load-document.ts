@@ -28,6 +28,7 @@ import { createNetworkWait } from "./node-link.ts";
 import { createBootstrapRemoteWait } from "./remote-wait.ts";
 import { readRehearsalRecord } from "../../state/restored.ts";
 import { isAwaitingClaimAfterReKey } from "../node/identity/re-key.ts";
+import { isDocumentFromApi } from "../node/document/own-document.ts";
 
 export interface ValidatedBootstrapDocument {
   readonly document: Document;
@@ -96,11 +97,14 @@ export async function findAndValidateDocument(
   }
 }
 
+const parseFound = ({ host, state }: Pick<BootstrapServices, "host" | "state">, found: FoundDocument) =>
+  parseFirstBootDocument(host, { ...found, isAccepted: isDocumentFromApi(state, found.sha256) });
+
 export async function validateFoundDocument(
-  services: Pick<BootstrapServices, "host" | "reporter">,
+  services: Pick<BootstrapServices, "host" | "state" | "reporter">,
   found: FoundDocument,
 ): Promise<Result<ValidatedBootstrapDocument, AppError>> {
-  const { findings, document, timeWaitMessage } = await parseFirstBootDocument(services.host, found.text, found.origin);
+  const { findings, document, timeWaitMessage } = await parseFound(services, found);
   const isHandledByCloudInit = found.origin === CLOUD_INIT_MERGED_CONFIG_PATH;
   for (const finding of findings) {
     if (finding.severity !== "warning" || (finding.code === "foreign-keys" && isHandledByCloudInit)) continue;
@@ -117,14 +121,14 @@ const lastDateChecks = new WeakMap<FoundDocument, { readonly clock: string; read
  * whole document, so it is repeated only once a minute, or when the clock has been set.
  */
 export async function findDateBlocker(
-  { host }: Pick<BootstrapServices, "host">,
+  { host, state }: Pick<BootstrapServices, "host" | "state">,
   { found, awaitsTime }: ValidatedBootstrapDocument,
 ): Promise<Result<string | undefined, AppError>> {
   if (awaitsTime === undefined) return ok(undefined);
   const clock = `${await isClockVerified(host)} ${Math.floor(host.clock.nowMs() / 60_000)}`;
   const last = lastDateChecks.get(found);
   if (last?.clock === clock) return ok(last.message);
-  const { findings, document, timeWaitMessage } = await parseFirstBootDocument(host, found.text, found.origin);
+  const { findings, document, timeWaitMessage } = await parseFound({ host, state }, found);
   if (timeWaitMessage !== undefined) lastDateChecks.set(found, { clock, message: timeWaitMessage });
   return document === undefined ? invalidDocumentFailure(found, findings) : ok(timeWaitMessage);
 }
@@ -243,9 +247,7 @@ export function findProvisioningBlocker(
 ): string | undefined {
   const { state, paths } = services;
   const isClaimed = state.claim.get() !== undefined;
-  const isFromApi = state.documents
-    .list()
-    .some(({ sha256, requester }) => sha256 === found.sha256 && requester.kind !== "document");
+  const isFromApi = isDocumentFromApi(state, found.sha256);
   if (state.meta.get("held") !== undefined && !(isClaimed && found.origin.includes(paths.config)))
     return describeHoldAfterReset(state);
   const { api } = document;

@@ -52,6 +52,7 @@ import { listMissingUploadedBundles, missingBundlesError } from "../../provision
 import type { K0sConsent } from "../../lib/bundle/k0s-change.ts";
 import type { RestorePreferences } from "../../api/restore-conflict.ts";
 import { previewDatastore } from "./datastore/preview.ts";
+import { parseRestoredDocument } from "../../diff/proposal.ts";
 
 /** The first-boot findings that a node of the old cluster causes while it is running. */
 const OLD_CLUSTER_CODES: readonly string[] = ["cluster-exists", "vip-taken", "vrid-taken"];
@@ -228,9 +229,10 @@ async function inspectBeforeFirstBoot(
   const { manifest, database } = backup;
   const text = withoutJoinBlock(documentText);
   const hint = "pass a different document with --config";
-  const { document, findings } = ports.parse(text, ports.host.clock.nowMs());
-  if (document === undefined || hasErrors(findings)) return unfitFailure(findings, hint);
   const before = parseBackupDocument(backup);
+  const nowMs = ports.host.clock.nowMs();
+  const { document, findings } = parseRestoredDocument(ports.parse, text, { backedUp: before, nowMs });
+  if (document === undefined || hasErrors(findings)) return unfitFailure(findings, hint);
   const differences = lintRestoreFixedSettings(before, document);
   if (hasErrors(differences)) return unfitFailure(differences, hint);
   const pinned = await checkPinnedAddresses(ports.host, { document, manifest, isInService: false });

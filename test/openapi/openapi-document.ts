@@ -86,6 +86,8 @@ const PARAMETERS = {
   "If-None-Match": "ETags or `*`: if one matches, a GET returns 304 and any other method 412",
   "Corium-Interface":
     "in a dry run before the first boot: IP or MAC addresses, separated by commas; the plan prefers the first interface that has one",
+  "Corium-Earlier-Values":
+    "with the first document: `accept` lets the node take values that are refused only in a new document, because the node that it replaces had them",
   "Corium-Await":
     "with the first document: `images` makes the first boot wait for the image bundles that are yet to be uploaded",
   "Corium-Kubernetes":
@@ -201,7 +203,13 @@ function buildParameters({ id, method, path, query = [], hasEtag }: DocumentedRo
     })),
     ...(hasEtag === true ? conditions : []).map((name) => ref("parameters", name)),
     ...(id === "enroll" ? [ref("parameters", "Corium-Time")] : []),
-    ...(id === "applyConfig" ? [ref("parameters", "Corium-Interface"), ref("parameters", "Corium-Await")] : []),
+    ...(id === "applyConfig"
+      ? [
+          ref("parameters", "Corium-Interface"),
+          ref("parameters", "Corium-Await"),
+          ref("parameters", "Corium-Earlier-Values"),
+        ]
+      : []),
     ...(["applyConfig", "restore", "prepareRestore", "planRehearsal"].includes(id)
       ? [ref("parameters", "Corium-Kubernetes")]
       : []),

@@ -79,10 +79,31 @@ test.each<[string, object, string]>([
   expect(site.log.splice(0).toSorted()).toEqual(["change c1", "change w1"]);
 
   write(["c1", "w1"], "all: {}\nworkers: { network: { cni: calico } }");
-  await expectRefusal("--replace w1 --yes");
+  if (path.startsWith("links")) await expectRefusal("--replace w1 --yes");
+  else expect(await site.apply("--replace w1 --dry-run")).toMatchObject({ status: 0 });
   await site.boot("w2", 22);
   write(["c1", "w1", "w2"]);
   await expectRefusal();
+});
+
+const OLD_VALUE = { node: { sysctls: { "vm.swappiness": "10 percent" } } };
+
+test("a newer rule does not stop the replacement of a dead machine, whose document is lost", async () => {
+  await createCluster();
+  await site.powerOff("w1");
+  await site.boot("w1", 22);
+  site.write(["c1", "w1"], "all: {}", { w1: { document: OLD_VALUE } });
+  const { status, all } = await site.apply("--replace w1 --yes");
+  expect(status, all).toBe(0);
+  expect(site.documentOf("w1")?.node.sysctls).toEqual(OLD_VALUE.node.sysctls);
+});
+
+test("a machine that responds is not reset for a document with a value that is new to it", async () => {
+  await createCluster();
+  site.write(["c1", "w1"], "all: {}\nworkers: { network: { cni: calico } }", { w1: { document: OLD_VALUE } });
+  const { status, all } = await site.apply("--replace w1 --yes");
+  expect([status, site.log]).toEqual([1, []]);
+  expect(all).toContain("error: machines[1].document.node.sysctls");
 });
 
 test("the file of a new cluster is refused before any machine is contacted", async () => {

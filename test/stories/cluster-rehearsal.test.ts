@@ -350,3 +350,21 @@ test("needs --restore, so that the file is never applied in its place", async ()
   const { err } = await site.cctl(`cluster apply -f ${directory}/cluster.yaml --rehearse 127.0.0.31:1 --yes`);
   expect(err).toContain("--rehearse needs --restore");
 });
+
+test("a newer rule stops neither a restore nor a rehearsal for a value that the backup has", async () => {
+  const spare = await bootSpare();
+  spare.machine.setHttp(async () => fail("unreachable", "the original is off"));
+  const node = (swappiness: string): string => `node: { name: c1, sysctls: { vm.swappiness: ${swappiness} } }`;
+  await addBackup(NEWEST, `${node("10 percent")}\n`);
+  const write = (swappiness: string): void =>
+    writeClusterFile({ controllers: node(swappiness).replace("name: c1, ", "") });
+  for (const run of [() => restoreOnto(spare), () => rehearse(spare.address)]) {
+    write("20 percent");
+    const refused = await run();
+    expect([refused.status, readRehearsedAt(spare)]).toEqual([1, undefined]);
+    expect(refused.all).toMatch(/error: \S*node.sysctls/);
+    write("10 percent");
+    const { status, all } = await run();
+    expect(status, all).toBe(0);
+  }
+});

@@ -1,7 +1,7 @@
 /** Story nodes for `cctl cluster apply`. The installation and the first boot are simulated, and everything else is real. */
 import type { FirstBootPlan } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
-import { parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { ADMIN_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -27,7 +27,7 @@ users: [{name: user, user: {client-key-data: ${KUBECONFIG_KEY}}}]
 `;
 
 export const parseStoryDocument = (text: string | undefined): Document | undefined =>
-  parseDocument(text ?? "", { nowMs: Date.now() }).document;
+  parseDocument(text ?? "", { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document;
 
 const createCluster = () => ({
   controlPlane: { members: [] as string[], silent: [] as string[], leader: "c1" },

@@ -39,6 +39,7 @@ import { writeEmptyDatabase } from "../support/copied-database.ts";
 import { type FakeHost, type FakeUnit, fakeHost } from "../support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../support/fake-k0s.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import { parseNodeDocument } from "../../offline/check-document.ts";
 
 /** The inputs of a first boot besides the document. */
 export interface BootstrapInputs {
@@ -117,7 +118,7 @@ export async function startStoryNode(
   const enrollment = await loadOrCreateClaimCode(machine, paths.enrollment, fingerprint);
   if (!enrollment.ok) throw new Error(enrollment.error.message);
   const parse = (text: string, nowMs = machine.clock.nowMs()): ReturnType<ApiServices["config"]["parse"]> =>
-    parseDocument(text, { nowMs });
+    parseNodeDocument(text, { nowMs });
   const code = (): string => {
     const stored = JSON.parse(machine.text(paths.enrollment) ?? "{}") as { readonly code?: string };
     return stored.code ?? "";
@@ -151,7 +152,7 @@ export async function startStoryNode(
     paths,
     state,
     version,
-    parse: (text, nowMs) => parseDocument(text, { nowMs }),
+    parse: (text, nowMs) => parseNodeDocument(text, { nowMs }),
     // Time on the fake machine does not pass on its own, so the hold never expires.
     holdFor: () => new Promise(() => undefined),
   };

@@ -38,6 +38,7 @@ import { buildMoveDryRun, planNewAddress } from "../plan/new-address.ts";
 import { type StorageEdit, listNewStorage, requireStorageFlag, splitStorageEdit } from "../plan/storage.ts";
 import { toTunnelFields } from "../plan/tunnel.ts";
 import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
+import { toEarlierValuesHeader } from "../plan/deferred-errors.ts";
 
 /** Returns an error only if a request or reading a secret fails. A node's refusal is returned in its `problems`. */
 export async function dryRunMachines(
@@ -114,7 +115,11 @@ async function dryRunDocument(
   const read = await readSecrets(files.filter(isSent), readSecret);
   if (!read.ok) return read;
   const secrets = read.value;
-  const headers = { ...toInterfaceHeader(one), ...toK0sConsentHeader(request.k0sConsent) };
+  const headers = {
+    ...toInterfaceHeader(one),
+    ...toEarlierValuesHeader(one),
+    ...toK0sConsentHeader(request.k0sConsent),
+  };
   const response =
     first !== undefined && Object.keys(secrets).length === 0
       ? first

@@ -35,6 +35,7 @@ import { createFirstBootUploader } from "./uploads.ts";
 import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
 import { isDatastoreOnDataDisk } from "../../../api/datastore-disk.ts";
 import { toDatastoreFields } from "../plan/conflicts.ts";
+import { toEarlierValuesHeader } from "../plan/deferred-errors.ts";
 
 /** With many machines, each is polled less often, so that the total rate of requests stays the same. */
 const MACHINES_AT_FULL_RATE = 20;
@@ -164,6 +165,7 @@ async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan)
     const prepared = await prepareFirstBoot(session, plan, one);
     const headers = {
       ...toK0sConsentHeader(plan.request.k0sConsent),
+      ...toEarlierValuesHeader(one),
       ...(bundles.length > 0 && { "Corium-Await": "images" }),
     };
     const response = prepared.ok ? await sendFirstDocument(client, body, answer, headers) : prepared;

@@ -67,7 +67,7 @@ export const lintCluster = (snapshot: ClusterSnapshot): readonly Finding[] => {
   const skipProblems = lintSkippedControllers(snapshot);
   return [
     ...(skipProblems.length > 0 ? skipProblems : lintSharedChange(snapshot)),
-    ...lintDeferredErrors(snapshot.machines),
+    ...lintDeferredErrors(snapshot),
     ...lintNewControllers(snapshot),
     ...lintOtherDeadControllers(snapshot),
     ...lintLastController(snapshot),

@@ -85,7 +85,7 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
   const backup = await verifyAndDecrypt(context, file, volumeData.value.readKey);
   if (!backup.ok) return backup;
   const config = flags.get("config");
-  const document = config === undefined ? undefined : await readValidatedDocument(context, config, "new node");
+  const document = config === undefined ? undefined : await readValidatedDocument(context, config, "successor");
   if (document?.ok === false) return document;
   const rehearse = flags.has("rehearse");
   return runNodeChange(context, args, async (client) => {

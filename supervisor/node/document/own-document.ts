@@ -19,11 +19,18 @@ import { parseFirstBootDocument } from "../../../provision/first-boot/certificat
 import { resolveOperatorCa } from "../../../provision/first-boot/read-operator-ca.ts";
 import type { NodeClaim } from "../../../state/model.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
+import { parseNodeDocument } from "../../../offline/check-document.ts";
 
 export type NodeDocumentLookupResult =
   | { readonly kind: "none" }
-  /** `isRunning` is set if this is the document that the node has applied. */
-  | { readonly kind: "found"; readonly text: string; readonly origin: string; readonly isRunning?: true }
+  /** `isRunning` is set if this is the document that the node has applied, and `isAccepted` if it came through the API. */
+  | {
+      readonly kind: "found";
+      readonly text: string;
+      readonly origin: string;
+      readonly isRunning?: true;
+      readonly isAccepted?: true;
+    }
   | { readonly kind: "failed"; readonly error: AppError };
 
 export interface NodeDocumentLookupOptions {
@@ -60,16 +67,24 @@ export async function findNodeDocument(input: NodeDocumentLookupOptions): Promis
       return { kind: "failed", error: source.error };
     case "found":
       if (isHeld && !source.origin.includes(paths.config)) return { kind: "none" };
-      return { kind: "found", text: source.text, origin: source.origin };
+      return {
+        kind: "found",
+        text: source.text,
+        origin: source.origin,
+        ...(isDocumentFromApi(state, source.sha256) && { isAccepted: true }),
+      };
   }
 }
+
+export const isDocumentFromApi = ({ documents }: Pick<NodeStateStore, "documents">, sha256: string): boolean =>
+  documents.list().some((stored) => stored.sha256 === sha256 && stored.requester.kind !== "document");
 
 /** Parses a document for the API. A CA that is not valid yet is accepted before first boot, which waits for it. */
 export const parseSentDocument = (
   { baseline }: Pick<NodeStateStore, "baseline">,
   text: string,
   options: ParseDocumentOptions,
-): ParsedDocument => parseDocument(text, { ...options, allowsFutureCa: baseline.get() === undefined });
+): ParsedDocument => parseNodeDocument(text, { ...options, allowsFutureCa: baseline.get() === undefined });
 
 export interface ApiAccessSettings {
   /** If false, the API daemon does not run and opens no port. */
@@ -93,7 +108,7 @@ export async function readApiAccessSettings(
   const { document } =
     lookup.isRunning === true
       ? parseDocument(lookup.text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT })
-      : await parseFirstBootDocument(host, lookup.text, lookup.origin);
+      : await parseFirstBootDocument(host, lookup);
   const api = document?.api;
   if (document === undefined || api === undefined) return defaultMode;
   if (!api.enabled) return { ...defaultMode, isEnabled: false };

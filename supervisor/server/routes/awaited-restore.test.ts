@@ -107,6 +107,16 @@ describe("a first boot that was told to restore", () => {
     expect(host.text(SQLITE_DATASTORE_PATH)).toBe("as in the backup");
   });
 
+  test("takes a value of the backup that a newer rule refuses", async () => {
+    const document = `${SINGLE}firewall:\n`;
+    const { api, host, prepare, boot, sendDocument, upload } = await createAwaitingMachine(document);
+    await prepare();
+    expect((await api.call("POST", "/v1/config", { json: { document } })).status).toBe(400);
+    await sendDocument({ "Corium-Earlier-Values": "accept" });
+    await boot(upload);
+    expect(host.text(SQLITE_DATASTORE_PATH)).toBe("as in the backup");
+  });
+
   test("waits again after a power loss has taken the upload's key", async () => {
     const { of, host, prepare, boot, sendDocument, upload, api } = await createAwaitingMachine();
     await prepare();

@@ -14,7 +14,7 @@ import { readAwaitedBackup, writeAwaitedBackup } from "../../../state/awaited.ts
 import { readRestoreRecord } from "../../../state/restored.ts";
 import type { BackupDestination } from "../../backup/model.ts";
 import { listDestination, openBackupIn, selectDestinationsBeforeFirstBoot } from "../../backup/stored.ts";
-import { previewRestore } from "../../restore/fit.ts";
+import { parseBackupDocument, previewRestore } from "../../restore/fit.ts";
 import { previewRehearsal } from "../../restore/rehearsal-inspect.ts";
 import { isProvisioning } from "../accept-document.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
@@ -26,6 +26,8 @@ import type { ApiServices } from "../services.ts";
 import { streamedFileResponse } from "../streamed-file.ts";
 import { readK0sConsentHeader } from "../k0s-consent.ts";
 import { preferSchema } from "./volume-restore.ts";
+import { parseRestoredDocument } from "../../../diff/proposal.ts";
+import { type Finding, hasErrors } from "../../../lib/core/finding.ts";
 
 const documentSchema = z.string().meta({ description: "the document for the first boot" });
 
@@ -73,6 +75,9 @@ const rehearsalSchema = z.strictObject({
 
 const refuse = (error: AppError, status: 404 | 409 | 503 = 409): ErrorResponse =>
   problem(status, formatError(error), { reason: error.code });
+
+const invalidDocumentProblem = (problems: readonly Finding[]): ErrorResponse =>
+  problem(400, "the document is invalid", { reason: "invalid-document", problems });
 
 export const AWAITED_RESTORE_ROUTES: readonly Route[] = [
   defineRouteWithBody({
@@ -130,6 +135,9 @@ export const AWAITED_RESTORE_ROUTES: readonly Route[] = [
     async run({ services, body, header }): Promise<RouteResult<"planRehearsal">> {
       const document = parseFirstDocument(services, body.document);
       if (!document.ok) return document.error;
+      const earlier = { backedUp: parseBackupDocument(body.backup), nowMs: services.host.clock.nowMs() };
+      const { findings } = parseRestoredDocument(services.config.parse, body.document, earlier);
+      if (hasErrors(findings)) return invalidDocumentProblem(findings);
       const preview = await previewRehearsal(services, body, document.value, readK0sConsentHeader({ header }));
       return preview.ok ? jsonResponse(200, preview.value) : refuse(preview.error);
     },
@@ -141,7 +149,7 @@ function parseFirstDocument({ state, config }: ApiServices, text: string): Resul
     return err(problem(409, "the node is in service; use `cctl backup` and `cctl restore`", { reason: "in-service" }));
   const { document, findings } = config.parse(text, NOW_MS_FOR_APPLIED_DOCUMENT);
   if (document !== undefined) return ok(document);
-  return err(problem(400, "the document is invalid", { reason: "invalid-document", problems: findings }));
+  return err(invalidDocumentProblem(findings));
 }
 
 async function openDestinations(

@@ -39,6 +39,7 @@ import {
   findLinkInConfirmation,
 } from "../plan-confirmation.ts";
 import { readK0sConsentHeader } from "../k0s-consent.ts";
+import { EARLIER_VALUES_HEADER, parseProposedDocument, parseWithEarlierValues } from "../../../diff/proposal.ts";
 
 export const applyRequestBodySchema = z.strictObject({
   document: z.string().optional(),
@@ -159,7 +160,7 @@ export async function handleApplyConfig(
   const text = resolveDocumentText(context);
   if (!text.ok) return text.error;
   if (services.state.baseline.get() === undefined) {
-    const { findings, document } = services.config.parse(text.value);
+    const { findings, document } = parseFirstDocument(context, text.value);
     if (document === undefined || hasErrors(findings)) return invalidDocumentProblem(findings);
     if (body.rotate !== undefined) {
       return problem(409, "secrets cannot be rotated before bootstrap; send the values in secrets instead", {
@@ -231,6 +232,12 @@ const invalidDocumentProblem = (problems: readonly Finding[]): ErrorResponse =>
     problems,
   });
 
+/** A blank machine knows nothing of the one that it replaces, so the caller decides about that one's values. */
+const parseFirstDocument = ({ services: { config, host }, header }: RouteContext<ApplyConfigRequest>, text: string) =>
+  header(EARLIER_VALUES_HEADER.toLowerCase()) === "accept"
+    ? parseWithEarlierValues(config.parse, text, host.clock.nowMs())
+    : config.parse(text);
+
 /** Returns the submitted document, or the node's current document with the submitted blocks merged in. */
 function resolveDocumentText({ services, body }: RouteContext<ApplyConfigRequest>): Result<string, ErrorResponse> {
   const { document, blocks } = body;
@@ -246,7 +253,10 @@ function resolveDocumentText({ services, body }: RouteContext<ApplyConfigRequest
       }),
     );
   }
-  const { findings } = services.config.parse(blocks);
+  const { parse } = services.config;
+  const running = parse(currentText, NOW_MS_FOR_APPLIED_DOCUMENT).document;
+  const nowMs = services.host.clock.nowMs();
+  const { findings } = running ? parseProposedDocument(parse, blocks, { running, nowMs }) : parse(blocks);
   if (hasErrors(findings)) return err(invalidDocumentProblem(findings));
   const composed = mergeClusterWideBlocks(currentText, blocks);
   if (composed.ok) return composed;
@@ -264,7 +274,7 @@ async function acceptBeforeBootstrap(
   isDryRun: boolean,
 ): Promise<RouteResult<"applyConfig">> {
   const { services, requester } = context;
-  const { findings, document } = services.config.parse(text);
+  const { findings, document } = parseFirstDocument(context, text);
   if (document === undefined) return invalidDocumentProblem(findings);
   const lockOut = refuseIfCallerLockedOut(document, context.requestContext);
   if (lockOut !== undefined) return lockOut;
