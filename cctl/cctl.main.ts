@@ -23,6 +23,7 @@ export const cctl: CliCommandHandler = async (argv, io) => {
     random: realRandom,
     probeApiServer: async (request) => (await import("../lib/client/probe-api-server.ts")).probeApiServer(request),
     http: async (request) => (await import("../lib/host/http.ts")).realHttp(request),
+    exec: async (request) => (await import("../lib/host/exec.ts")).createRealExec()(request),
   });
 };
 

@@ -2,7 +2,7 @@
 import type { ApiServerProbe } from "../lib/core/api-server-probe.ts";
 import { type AppError, appError, fail, formatError } from "../lib/core/app-error.ts";
 import type { CommandIo } from "../lib/core/command.ts";
-import type { Clock, Files, HttpClient, RandomAccessFileIo, RandomSource } from "../lib/core/ports.ts";
+import type { Clock, Exec, Files, HttpClient, RandomAccessFileIo, RandomSource } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import type { OpenNodeConnection } from "../lib/client/connection.ts";
 import { type ParsedCommandLine, parseCommandLine } from "./cli/command-line.ts";
@@ -31,6 +31,7 @@ export interface CctlHostEnvironment {
   readonly random: RandomSource;
   readonly probeApiServer: ApiServerProbe;
   readonly http: HttpClient;
+  readonly exec: Exec;
 }
 
 /**

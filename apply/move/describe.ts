@@ -39,7 +39,7 @@ function describeEndpoint(document: Document, { to, otherControllers = [] }: Add
   const endpoint = controllerEndpointOf(document);
   if (endpoint === undefined) {
     return [
-      "kubeconfigs, join tokens and workers that use another address stop working; get a new kubeconfig with `cctl kubeconfig ADDR --user NAME`",
+      "kubeconfigs, join tokens and workers that use another address stop working; get a new kubeconfig with `cctl kubeconfig ADDR`",
     ];
   }
   const verb = otherControllers.length === 0 ? "point" : "also lead";

@@ -2,7 +2,7 @@
 import type { ApiServerProbe } from "../../lib/core/api-server-probe.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
-import type { Clock, Files, HttpClient, RandomAccessFileIo, RandomSource } from "../../lib/core/ports.ts";
+import type { Clock, Exec, Files, HttpClient, RandomAccessFileIo, RandomSource } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { OpenNodeConnection } from "../../lib/client/connection.ts";
@@ -23,6 +23,8 @@ export interface CctlContext {
   readonly random: RandomSource;
   readonly probeApiServer: ApiServerProbe;
   readonly http: HttpClient;
+  /** Runs Git, to find out whether it tracks a key. */
+  readonly exec: Exec;
   readonly store: CctlStore;
   readonly output: OutputFormat;
   /** True with `--yes`, which answers confirmation prompts in advance. */

@@ -7,6 +7,7 @@ import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { checkPhases } from "../engine/execute.ts";
 import type { Known } from "../engine/model.ts";
 import { listHubPeers } from "../output/hub-peers.ts";
+import { ignoreSecrets } from "../actions/keep-out-of-git.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { confirmPlan } from "../shell/change.ts";
 import { printWarnings } from "../shell/print-warnings.ts";
@@ -15,7 +16,7 @@ import { checkPlanIsCurrent, createApplyRun, executeClusterPlan } from "./execut
 import { saveMachines } from "./execute/save-machines.ts";
 import { saveAppliedTunnels } from "./execute/save-tunnels.ts";
 import { verifyDryRun, verifyMachines, waitForRestoredCluster } from "./execute/verify.ts";
-import { writeKubeconfig } from "./kubeconfig/write.ts";
+import { writeUntrackedKubeconfig } from "./kubeconfig/write.ts";
 import { type ClusterPlan, type ClusterSnapshot, problemFromError } from "./model.ts";
 import {
   findPlanRefusal,
@@ -44,6 +45,8 @@ const MAX_PLAN_ATTEMPTS = 5;
 const MIN_REBOOT_WAIT_MS = 15 * 60_000;
 
 export async function applyClusterFile(first: ApplySession, options: ApplyOptions): Promise<Known<ApplyResult>> {
+  const { directory } = first.secretSources;
+  if (directory !== undefined && !first.request.isDryRun) await ignoreSecrets(first.context, directory);
   for (let session = first; ;) {
     const snapshot = await discoverWithRetry(session);
     if (!snapshot.ok) return snapshot;
@@ -129,7 +132,9 @@ async function verifyAndWriteKubeconfig(
   const verified = running.ok ? await verifyMachines(session, plan) : running;
   const kubeconfig = options.skipsKubeconfig ? undefined : (options.kubeconfig ?? `${record.localName()}.kubeconfig`);
   const written =
-    context.io.signal.aborted || kubeconfig === undefined ? verified : await writeKubeconfig(session, plan, kubeconfig);
+    context.io.signal.aborted || kubeconfig === undefined
+      ? verified
+      : await writeUntrackedKubeconfig(session, plan, kubeconfig);
   if (!verified.ok) return verified;
   if (!written.ok) return written;
   const kubectl = kubeconfig === undefined ? "" : `  kubectl --kubeconfig ${shellQuote(kubeconfig)} get nodes\n`;

@@ -57,29 +57,31 @@ const sentRequests = (): string[] =>
     .filter((line) => !line.includes("health"));
 
 const EMERGENCY_NOTE =
-  "cctl: note: this is the cluster's emergency key, which has full control and cannot be revoked; for daily use, pass --user NAME\n";
+  "cctl: note: this is the cluster's emergency key, which has full control and cannot be revoked; delete it after use\n";
 
-describe("kubeconfig --user", () => {
+describe("kubeconfig", () => {
   test.each([
-    "--role view",
-    "--lifetime 8h",
+    "--emergency --role view",
+    "--emergency --lifetime 8h",
+    "--emergency --user ann",
+    "--user bob",
     "--user system:admin",
     "--user bob --role edit",
-    "--user bob --lifetime 0d",
-    "--user bob --lifetime 366d",
-    "--user bob --lifetime soon",
+    "--lifetime 0d",
+    "--lifetime 366d",
+    "--lifetime soon",
   ])("rejects %s without a request", async (flags) => {
     const { cctl } = await enrollController();
     expect([(await cctl(`kubeconfig n1 ${flags}`)).status, sentRequests()]).toEqual([2, []]);
   });
 
-  test.each(["--output json", "--role view", "--lifetime 8h"])(
+  test.each(["--output json", "--user bob --role view", "--lifetime 8h"])(
     "never gets an older node's emergency key (%s)",
     async (flags) => {
       const { cctl } = await enrollController();
-      const { status, out, err } = await cctl(`kubeconfig n1 --user bob ${flags}`);
+      const { status, out, err } = await cctl(`kubeconfig n1 ${flags}`);
       expect([status, out, sentRequests()]).toEqual([1, "", [expect.stringMatching(/^POST \/v1\/kubeconfigs /)]]);
-      expect(err).toContain("older release");
+      expect(err).toMatch(/older release[^]*cctl kubeconfig n1 --emergency/);
     },
   );
 });
@@ -87,7 +89,7 @@ describe("kubeconfig --user", () => {
 describe("standard output", () => {
   test("contains only the kubeconfig", async () => {
     const { cctl } = await enrollController();
-    expect(await cctl("kubeconfig n1")).toMatchObject({ status: 0, out: CONFIG, err: EMERGENCY_NOTE });
+    expect(await cctl("kubeconfig n1 --emergency")).toMatchObject({ status: 0, out: CONFIG, err: EMERGENCY_NOTE });
   });
 
   test("contains only the token, and its expiry goes to stderr", async () => {
@@ -106,7 +108,7 @@ describe("standard output", () => {
 
 test("prints the kubeconfig even if the node warns about the certificate", async () => {
   const { cctl } = await enrollController();
-  const result = await cctl("kubeconfig n1 --server 163.0.0.1:6443");
+  const result = await cctl("kubeconfig n1 --emergency --server 163.0.0.1:6443");
   expect([result.status, result.out, result.err]).toEqual([
     0,
     CONFIG,
@@ -117,8 +119,8 @@ test("prints the kubeconfig even if the node warns about the certificate", async
 
 test("writes a file with mode 0600, and refuses an existing file before creating a credential", async () => {
   const { host, cctl } = await enrollController();
-  for (const command of ["kubeconfig", "join-token", "worker-config"]) {
-    const file = `/home/ann/${command}`;
+  for (const command of ["kubeconfig --emergency", "join-token", "worker-config"]) {
+    const file = `/home/ann/${command.split(" ")[0]}`;
     const result = await cctl(`${command} n1 --output-file ${file}`);
     expect([result.status, result.out, host.node(file)?.mode]).toEqual([0, "", 0o600]);
     const count = sentRequests().length;

@@ -10,6 +10,7 @@ import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.t
 import { type Result, ok } from "../../lib/core/result.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
 import type { JoinTokenAnswer, JoinTokenBody } from "../../api/wire.ts";
+import { ignoreKubeconfig } from "../actions/keep-out-of-git.ts";
 import { printResponse } from "../shell/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
@@ -39,12 +40,13 @@ export const clusterCredentialCommands: readonly CctlCommand[] = [
   {
     words: ["kubeconfig"],
     operands: "ADDR",
-    summary: "Get a user's kubeconfig, or without --user the irrevocable emergency key",
-    example: "cctl kubeconfig node1 --user ann --lifetime 365d --output-file kubeconfig",
+    summary: "Issue a kubeconfig that can be revoked",
+    example: "cctl kubeconfig node1 --output-file shop.kubeconfig",
     flags: [
-      { name: "user", value: "NAME", help: "Issue a kubeconfig that can be revoked to this user" },
-      { name: "role", value: "admin|view", help: "Set the user's role (default: admin)" },
+      { name: "user", value: "NAME", help: "Issue it to this user (default: you)" },
+      { name: "role", value: "admin|view", help: "Set the role (required for others; default for you: admin)" },
       { name: "lifetime", value: "DURATION", help: "Set how long it is valid, 1m to 365d (default: 365d)" },
+      { name: "emergency", help: "Get the key that works without RBAC and cannot be revoked" },
       {
         name: "server",
         value: "HOST[:PORT]",
@@ -84,10 +86,13 @@ export const clusterCredentialCommands: readonly CctlCommand[] = [
 ];
 
 async function kubeconfig(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const grant = parseGrantOptions(args);
+  const grant = await parseGrantOptions(context, args);
   if (!grant.ok) return grant;
   const connected = await checkOutputFileAndConnect(context, args);
   if (!connected.ok) return connected;
+  const file = outputFileOf(args);
+  const ignored = file === undefined ? ok(undefined) : await ignoreKubeconfig(context, file);
+  if (!ignored.ok) return ignored;
   const answer = await requestKubeconfig(context, connected.value, grant.value, args.flags.get("server"));
   if (!answer.ok) return answer;
   const { kubeconfig: text, warnings } = answer.value.json;

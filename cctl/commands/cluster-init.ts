@@ -3,6 +3,7 @@ import { dirname, join } from "node:path";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
+import { ignoreFutureKeys } from "../actions/keep-out-of-git.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
 import { printJsonOrYaml } from "../shell/print-response.ts";
@@ -113,6 +114,7 @@ export const clusterInitCommand: CctlCommand = {
     if (!written.ok) return written;
     const schema = join(dirname(file), SCHEMA_FILE_NAME);
     await writeSchema(context, schema);
+    await ignoreFutureKeys(context, dirname(file));
     if (context.output === "text")
       context.io.out(`wrote ${file}; edit it, then run: cctl cluster apply -f ${shellQuote(file)}\n`);
     else printJsonOrYaml(context, { file, schema });

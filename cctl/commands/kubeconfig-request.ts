@@ -10,7 +10,7 @@ import type { KubeconfigAnswer } from "../../api/wire.ts";
 import { parseDuration } from "../../config/values/duration.ts";
 import { withSiteNames } from "../../k0s/access/render.ts";
 import { formatRehearsalName } from "../../lib/archive/cluster-id.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
@@ -18,28 +18,40 @@ import type { ApiResponse, NodeClient } from "../client/client.ts";
 import { isUnknownRoute } from "../client/too-old.ts";
 import { findTunnelInUse, buildTunnelKubeconfig } from "../nodes/tunnel.ts";
 import { EMERGENCY_KEY, describeGrant } from "../output/kubeconfig-grants.ts";
-import { readCertificateLedger } from "../store/revocation-ledger.ts";
+import { readCertificateLedger, readOwnCertificateEntry } from "../store/revocation-ledger.ts";
 
-type GrantOptions = Required<Pick<IssueKubeconfigBody, "user" | "role" | "lifetimeSeconds">>;
+type GrantOptions = Pick<IssueKubeconfigBody, "user" | "role" | "lifetimeSeconds">;
 type KubeconfigResult = Result<ApiResponse<KubeconfigAnswer>, AppError>;
 
 /** The newest certificates suffice, because `pki revoke NAME` revokes them all. */
 const MAX_USER_CERTIFICATES = 20;
 
 /** Returns undefined if the flags ask for the emergency key. */
-export function parseGrantOptions({ flags }: ParsedArguments): Result<GrantOptions | undefined, AppError> {
+export async function parseGrantOptions(
+  { store }: CctlContext,
+  { flags }: ParsedArguments,
+): Promise<Result<GrantOptions | undefined, AppError>> {
+  if (flags.has("emergency")) {
+    const other = ["user", "role", "lifetime"].find((name) => flags.has(name));
+    return other === undefined ? ok(undefined) : fail("usage", `--emergency cannot be combined with --${other}`);
+  }
   const [user, role = "admin", lifetime = "365d"] = [flags.get("user"), flags.get("role"), flags.get("lifetime")];
-  if (user === undefined)
-    return flags.has("role") || flags.has("lifetime")
-      ? fail("usage", "--role and --lifetime require --user NAME")
-      : ok(undefined);
-  if (!KUBECONFIG_USER_PATTERN.test(user))
+  if (user !== undefined && !KUBECONFIG_USER_PATTERN.test(user))
     return fail("usage", `invalid user '${user}': expected 1 to 64 letters, digits, spaces, '_', '.', '@' or '-'`);
   if (role !== "admin" && role !== "view") return fail("usage", `invalid role '${role}': expected admin or view`);
   const days = /^(\d+)d$/.exec(lifetime)?.[1];
   const lifetimeSeconds = days === undefined ? (parseDuration(lifetime) ?? 0) / 1000 : Number(days) * 86_400;
   if (lifetimeSeconds < MIN_KUBECONFIG_LIFETIME_SECONDS || lifetimeSeconds > MAX_KUBECONFIG_LIFETIME_SECONDS)
     return fail("usage", `invalid lifetime '${lifetime}': expected a duration from 1m to 365d, such as 8h or 90d`);
+  if (user === undefined) return ok({ role, lifetimeSeconds });
+  if (!flags.has("role")) {
+    const own = await readOwnCertificateEntry(store);
+    if (!own.ok) return own;
+    if (own.value.name?.toLowerCase() !== user.toLowerCase())
+      return fail("usage", `a kubeconfig for somebody else needs --role`, {
+        hint: `pass --role view to let ${user} read, or --role admin to give full control`,
+      });
+  }
   return ok({ user, role, lifetimeSeconds });
 }
 
@@ -71,7 +83,7 @@ async function fetchEmergencyKey(
 ): Promise<KubeconfigResult> {
   const query: QueryString = server === undefined ? "" : `?server=${encodeURIComponent(server)}`;
   const response = await client.get(`/v1/kubeconfig${query}`);
-  if (response.ok) io.err(`cctl: note: this is ${EMERGENCY_KEY}; for daily use, pass --user NAME\n`);
+  if (response.ok) io.err(`cctl: note: this is ${EMERGENCY_KEY}; delete it after use\n`);
   return response;
 }
 
@@ -84,7 +96,10 @@ async function issueGrant(
   const ledger = await readCertificateLedger(store);
   if (!ledger.ok) return ledger;
   const certificates = ledger.value.certificates
-    .filter(({ name, revoked }) => name?.toLowerCase() === grant.user.toLowerCase() && revoked === undefined)
+    .filter(
+      ({ name, revoked }) =>
+        name !== undefined && name.toLowerCase() === grant.user?.toLowerCase() && revoked === undefined,
+    )
     .slice(-MAX_USER_CERTIFICATES)
     .map(({ issuer, serial }) => ({ issuer, serial }));
   const issued = await client.post("/v1/kubeconfigs", {
@@ -93,8 +108,15 @@ async function issueGrant(
     ...(server !== undefined && { server }),
   });
   if (issued.ok) io.err(`${describeGrant(issued.value.json.grant)}\n`);
-  if (issued.ok || !isUnknownRoute(issued.error)) return issued;
-  return fail("too-old", `${client.label} runs an older release that cannot issue a kubeconfig to a user`, {
-    hint: `upgrade the node; until then, \`cctl kubeconfig ${client.name}\` gets ${EMERGENCY_KEY}`,
+  if (issued.ok) return issued;
+  const fallback = `\`cctl kubeconfig ${client.name} --emergency\` gets ${EMERGENCY_KEY}`;
+  if (isUnknownRoute(issued.error))
+    return fail("too-old", `${client.label} runs an older release that cannot issue a revocable kubeconfig`, {
+      hint: `upgrade the node; until then, ${fallback}`,
+    });
+  if (!hasErrorCode(issued.error, "kubernetes", "kubeconfig")) return issued;
+  return fail(issued.error.code, "failed to issue a revocable kubeconfig", {
+    cause: issued.error,
+    hint: `if you need one to repair the cluster, ${fallback}`,
   });
 }

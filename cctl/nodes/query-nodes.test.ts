@@ -8,7 +8,7 @@ import type { CctlContext } from "../cli/context.ts";
 import { plainColorizer } from "../output/printable.ts";
 import { openCctlStore } from "../store/store.ts";
 import { queryNodeStatuses } from "./query-nodes.ts";
-import { fakeApiServerProbe, offlineHttp } from "../../test/support/run-cctl.ts";
+import { fakeApiServerProbe, noPrograms, offlineHttp } from "../../test/support/run-cctl.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -54,6 +54,7 @@ test("queries all known nodes in parallel, lists each once and prints nothing", 
     openConnection: openNodeConnection,
     probeApiServer: fakeApiServerProbe,
     http: offlineHttp,
+    exec: noPrograms,
     clock: host.clock,
     random: realRandom,
     store,

@@ -166,6 +166,6 @@ test("cctl names the kubeconfig of an older node after its site", async () => {
   const answer = { kubeconfig: fakeKubeconfig("https://shop.invalid"), server: "https://shop.invalid", warnings: [] };
   const node = await startScriptedNode(({ path }) => ({ body: path === "/v1/node" ? { cluster: "shop" } : answer }));
   await sites.cctl(`trust ${node.address} --fingerprint ${node.fingerprint}`);
-  const { out } = await sites.cctl(`kubeconfig ${node.address}`).finally(node.close);
+  const { out } = await sites.cctl(`kubeconfig ${node.address} --emergency`).finally(node.close);
   expect(out).toMatch(/^current-context: shop-[\da-f]{8}$/m);
 });

@@ -136,7 +136,7 @@ function writeSiteDirectory(machines: readonly DevClusterMachine[], k0s: TestK0s
 /** The kubeconfig of `cluster apply` would name an address that only the nodes reach. Later runs keep this one. */
 async function writeKubeconfig(network: BridgeNetwork, founder: ContainerNode, count: number): Promise<void> {
   const server = `127.0.0.1:${await network.forward(getDevClusterEndpoint(count), 6443)}`;
-  const flags = ["--user", "dev", "--lifetime", "365d", "--server", server, "--output-file", kubeconfigFile];
+  const flags = ["--server", server, "--output-file", kubeconfigFile];
   await runDevCommandOrThrow([DEV_UP_CCTL_PATH, "kubeconfig", founder.name, ...flags]);
 }
 

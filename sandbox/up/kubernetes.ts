@@ -20,6 +20,8 @@ export async function runKubectlGetNodes({ k0s, kubePort }: DevVm): Promise<stri
     DEV_UP_CCTL_PATH,
     "kubeconfig",
     "node1",
+    // The API server may not take writes yet, which a revocable key needs.
+    "--emergency",
     "--server",
     server,
     "--to",

@@ -28,7 +28,7 @@ export const PLAIN_FLAGS: Readonly<Record<string, string>> = {
   enroll: "file, name, own-patch, secret",
   "images push": "name",
   "join-token": "expiry, force, output-file, to",
-  kubeconfig: "force, lifetime, output-file, role, server, to",
+  kubeconfig: "emergency, force, lifetime, output-file, server, to",
   "luks recovery-system": "key-file",
   "luks unlock-system": "key",
   "peer add": "confirm-within, endpoint, keepalive, overlay",

@@ -10,7 +10,7 @@ import { version } from "../../lib/core/version.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { createSimulatedTime } from "../cluster-model/time.ts";
 import { fakeLargeFiles } from "../support/fake-large-files.ts";
-import { fakeApiServerProbe, offlineHttp } from "../support/run-cctl.ts";
+import { fakeApiServerProbe, noPrograms, offlineHttp } from "../support/run-cctl.ts";
 import {
   NODES,
   type Responses,
@@ -163,6 +163,7 @@ export async function runCommand(line: string, scene: Scene = {}): Promise<Comma
     random: realRandom,
     probeApiServer: fakeApiServerProbe,
     http: offlineHttp,
+    exec: noPrograms,
   });
   const status = await time.runUntil(exited, () => sleeperCount > 0);
   const files = readFiles(operator);

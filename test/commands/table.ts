@@ -122,7 +122,7 @@ export const CHANGING_COMMANDS: readonly ChangingCommand[] = [
   { line: "images push n1 /apps.tar" },
   { line: "images remove n1 apps", question: "Remove the image bundle apps" },
   { line: "join-token n1 --role worker" },
-  { line: "kubeconfig n1 --user bob" },
+  { line: "kubeconfig n1 --user bob --role view" },
   { line: "luks recovery n1 data" },
   { line: "luks recovery-system n1", question: "the current key stops working" },
   { line: "luks unlock n1 data" },

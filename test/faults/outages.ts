@@ -127,7 +127,7 @@ export async function fetchEmergencyKubeconfig(): Promise<string> {
     await site.boot("c1", 11);
     site.write(["c1"]);
     await site.apply();
-    return (await site.cctl("kubeconfig c1")).err;
+    return (await site.cctl("kubeconfig c1 --emergency")).err;
   } finally {
     await site.close();
   }

@@ -56,12 +56,12 @@ async function issue(flags: string): Promise<string> {
 }
 
 testNeeding(KUBERNETES_BINARIES, "a revoked kubeconfig is refused, even after its user gets a new one", async () => {
-  const leaked = await issue("--user eve");
+  const leaked = await issue("--user eve --role admin");
   expect(await tryAs(leaked, WRITE)).toBe("allowed");
   expect(leaked).toMatch(/^current-context: corium-[\da-f]{8}$/m);
   expect(await tryAs(leaked, [...READ, "--context", "Default"])).toBe("allowed");
   await cctl("access kubeconfig revoke n2 --user eve --yes");
-  await issue("--user eve");
+  await issue("--user eve --role admin");
   expect([await tryAs(leaked, READ), await tryAs(leaked, WRITE)]).toEqual(["forbidden", "forbidden"]);
 });
 
@@ -80,7 +80,10 @@ testNeeding(
   "three controllers revoke an operator's kubeconfig at once, and no other",
   async () => {
     await cctl("pki issue --to bob --name bob --role admin");
-    const [ofBob, other] = [await issue("--user friend --dir bob"), await issue("--user friend")];
+    const [ofBob, other] = [
+      await issue("--user friend --role admin --dir bob"),
+      await issue("--user friend --role admin"),
+    ];
     await cctl("pki revoke bob --yes");
     await untilReading(ofBob, "forbidden");
     expect(await tryAs(other, READ)).toBe("allowed");
@@ -88,7 +91,7 @@ testNeeding(
 );
 
 testNeeding(KUBERNETES_BINARIES, "a grant whose annotation was damaged can still be revoked", async () => {
-  const kubeconfig = await issue("--user dan");
+  const kubeconfig = await issue("--user dan --role admin");
   const id = /corium:kubeconfig:dan:(\w+)/.exec(kubeconfig)?.[1];
   await cluster.kubectl("annotate", "clusterrolebinding", `corium-kubeconfig-${id}`, "corium/kubeconfig-");
   expect(await cctl(`access kubeconfig revoke n1 ${id} --yes`)).toMatch(/ \? +admin /);

@@ -44,7 +44,7 @@ async function run(line: string): Promise<string> {
 const listUsers = (): readonly string[] => grants.records.map(({ user }) => user);
 
 test("revokes one kubeconfig by its ID, or all of a user's, after confirmation", async () => {
-  for (const user of ["bob", "bob", "bob", "eve"]) await run(`kubeconfig c1 --user ${user}`);
+  for (const user of ["bob", "bob", "bob", "eve"]) await run(`kubeconfig c1 --role admin --user ${user}`);
   for (const [operands, status] of [
     ["--user bob", 1],
     ["--user nobody --yes", 1],
@@ -72,22 +72,23 @@ test("lists an expired kubeconfig for a month, and then removes it when another 
     expiresAt: new Date(site.node("c1").machine.clock.nowMs() - days * DAY_MS).toISOString(),
     certificates: [],
   }));
-  await run("kubeconfig c1 --user bob");
+  await run("kubeconfig c1 --role admin --user bob");
   expect(listUsers()).toEqual(["days1", "bob"]);
   expect(await run("access kubeconfig list c1")).toMatch(/days1 .* expired/);
 });
 
 test("revoking an operator revokes what was issued by and to them, and names what only shares the name", async () => {
-  await run("kubeconfig c1 --user bob");
+  await run("kubeconfig c1 --role admin --user bob");
   const earlier = grants.records[0]?.id;
   await run("pki issue --to bob --name bob --role admin");
-  for (const flags of ["--user bob", "--user friend --dir bob", "--user eve"]) await run(`kubeconfig c1 ${flags}`);
+  for (const flags of ["--user bob", "--user friend --dir bob", "--user eve"])
+    await run(`kubeconfig c1 --role admin ${flags}`);
   const output = await run("pki revoke bob --yes");
   expect(output).toMatch(/Revoked their kubeconfigs:\n.*\n\w+ +bob .* revoked\n\w+ +friend .* revoked\n/);
   expect(output).toContain(`cctl access kubeconfig revoke ADDR ${earlier}`);
   expect(listUsers()).toEqual(["bob", "eve"]);
 
-  await run("kubeconfig c1 --user bob");
+  await run("kubeconfig c1 --role admin --user bob");
   await run("pki revoke");
   expect(listUsers()).toEqual(["bob", "eve", "bob"]);
 });
@@ -96,7 +97,7 @@ test("revokes an operator while Kubernetes is down, and catches up when it is ba
   const { machine: host, state } = site.node("c1");
   const watch = createKubeconfigWatcher({ host, state, store, emit: () => undefined, isController: () => true });
   await run("pki issue --to bob --name bob --role admin");
-  for (const flags of ["--user bob --dir bob", "--user eve"]) await run(`kubeconfig c1 ${flags}`);
+  for (const flags of ["--user bob --dir bob", "--user eve"]) await run(`kubeconfig c1 --role admin ${flags}`);
   const backup = grants.records;
   grants.failing = "everything";
   expect(await run("pki revoke bob --yes")).toContain("has not revoked their kubeconfigs yet, and keeps trying");

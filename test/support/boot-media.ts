@@ -7,7 +7,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { FakeHost } from "./fake-host.ts";
-import { fakeApiServerProbe, offlineHttp } from "./run-cctl.ts";
+import { fakeApiServerProbe, noPrograms, offlineHttp } from "./run-cctl.ts";
 
 /** Returns the regular files of a "newc" cpio archive by name. */
 export function unpackCpio(archive: Uint8Array): ReadonlyMap<string, string> {
@@ -50,6 +50,7 @@ export const createQuietCctlContext = (
   openConnection: openNodeConnection,
   probeApiServer: fakeApiServerProbe,
   http: offlineHttp,
+  exec: noPrograms,
   clock,
   random: realRandom,
   store: openCctlStore(files, storeDirectory),

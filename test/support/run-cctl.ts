@@ -7,7 +7,7 @@ import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import type { ApiServerProbe } from "../../lib/core/api-server-probe.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { HttpClient } from "../../lib/core/ports.ts";
+import type { Exec, HttpClient } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
 import type { FakeHost } from "./fake-host.ts";
@@ -36,6 +36,7 @@ export interface CctlRunOptions {
   readonly signal?: AbortSignal;
   readonly probeApiServer?: ApiServerProbe;
   readonly http?: HttpClient;
+  readonly exec?: Exec;
 }
 
 /** Succeeds without any traffic, because the kubeconfigs of tests name addresses that are not ours. */
@@ -43,6 +44,18 @@ export const fakeApiServerProbe: ApiServerProbe = async () => ok(undefined);
 
 /** Fails without any traffic, for the same reason. */
 export const offlineHttp: HttpClient = async () => fail("refused", "connection refused");
+
+export const noPrograms: Exec = async ({ argv }) => ({
+  argv,
+  exitCode: null,
+  signal: null,
+  stdout: "",
+  stderr: "",
+  timedOut: false,
+  truncated: false,
+  durationMs: 0,
+  failure: "not-found",
+});
 
 export async function runCctl(
   host: Pick<FakeHost, "files" | "clock">,
@@ -94,6 +107,7 @@ export async function runCctl(
     random: realRandom,
     probeApiServer: options.probeApiServer ?? fakeApiServerProbe,
     http: options.http ?? offlineHttp,
+    exec: options.exec ?? noPrograms,
   });
   return { status, out, err, all };
 }

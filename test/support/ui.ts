@@ -21,7 +21,7 @@ import type { StatusCollectors } from "../../supervisor/status/sources.ts";
 import packageJson from "../../package.json" with { type: "json" };
 import { type BootstrapInputs, type StoryNode, startStoryNode } from "../stories/story-node.ts";
 import { until } from "../../sandbox/until.ts";
-import { fakeApiServerProbe, offlineHttp } from "./run-cctl.ts";
+import { fakeApiServerProbe, noPrograms, offlineHttp } from "./run-cctl.ts";
 
 export const uiNodeDocument = (name: string): string =>
   `role: single\ncluster: { name: shop }\nnode: { name: ${name} }\n`;
@@ -53,6 +53,7 @@ export async function createUiTestSite(clock: Clock = realClock) {
       openConnection: openNodeConnection,
       probeApiServer: fakeApiServerProbe,
       http: offlineHttp,
+      exec: noPrograms,
       clock,
       random: realRandom,
     };

@@ -4,6 +4,7 @@ import type { ApiServerRoute } from "../../../lib/core/api-server-probe.ts";
 import { type AppError, appError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
+import { ignoreKubeconfig } from "../../actions/keep-out-of-git.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { EMERGENCY_KEY, describeGrant, formatFallbackWarning } from "../../output/kubeconfig-grants.ts";
 import { escapeControlChars } from "../../output/printable.ts";
@@ -44,11 +45,22 @@ interface Choice {
   readonly reached: Result<void, AppError>;
 }
 
+/** Never puts a key into a file that Git tracks. That fails the run, but only after the machines have been changed. */
+export async function writeUntrackedKubeconfig(
+  session: ApplySession,
+  plan: ClusterPlan,
+  path: string,
+): Promise<Result<unknown, AppError>> {
+  const ignored = await ignoreKubeconfig(session.context, path, session.secretSources.directory);
+  if (ignored.ok) return writeKubeconfig(session, plan, path);
+  return err({ ...ignored.error, message: `all machines match the file, but ${ignored.error.message}` });
+}
+
 /**
  * Keeps an existing file that reaches this cluster. Any other file is copied to FILE.old first. Fails, with the file
  * in place, if it does not reach the API server. A server behind forwarded ports is not checked.
  */
-export async function writeKubeconfig(
+async function writeKubeconfig(
   session: ApplySession,
   plan: ClusterPlan,
   path: string,

@@ -12,7 +12,7 @@ export async function expectKubeconfigUsesVirtualIp({ cctl }: HaFleet): Promise<
   const kubeconfig = await cctl("kubeconfig", "n12");
   expect([kubeconfig.exitCode, kubeconfig.stderr]).toEqual([
     0,
-    expect.stringMatching(/^cctl: note: .*emergency key.*\n?$/),
+    expect.stringMatching(/^kubeconfig \w+ gives .* the admin role until .*\n?$/),
   ]);
   expect(kubeconfig.stdout).toContain(`server: https://${TEST_CLUSTER_VIP}:6443`);
   expect((await cctl("kubeconfig", "n12", "--server", "203.0.113.1")).stderr).toContain("is not valid for 203.0.113.1");

@@ -49,7 +49,7 @@ export async function expectRevokedKubeconfigRefused(site: LifeSite): Promise<vo
   expect(await site.apply()).toContain(`${KUBECONFIG_FILE} was revoked`);
   await expectListStatus(site, KUBECONFIG_FILE, "secrets", 200);
 
-  expect(await cctl(site, `kubeconfig ${first} --output-file emergency.conf`)).toContain("emergency key");
+  expect(await cctl(site, `kubeconfig ${first} --emergency --output-file emergency.conf`)).toContain("emergency key");
   await expectListStatus(site, "emergency.conf", "secrets", 200);
 }
 
@@ -78,7 +78,8 @@ export async function expectOperatorRevokedWhileKubernetesIsDown(site: LifeSite)
 export async function expectRestoreListsKubeconfigs(site: LifeSite): Promise<void> {
   const [node] = listControllers(site);
   await cctl(site, "pki issue --to dan --name dan --role readonly");
-  for (const user of ["dan", "fay"]) await cctl(site, `kubeconfig ${node} --user ${user} --output-file ${user}.conf`);
+  for (const user of ["dan", "fay"])
+    await cctl(site, `kubeconfig ${node} --user ${user} --role admin --output-file ${user}.conf`);
   await cctl(site, `backup ${node} --file grants.age --yes`);
   expect(await cctl(site, "pki revoke dan --yes")).toContain("Revoked their kubeconfigs");
   await cctl(site, `access kubeconfig revoke ${node} --user fay --yes`);
