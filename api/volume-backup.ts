@@ -85,6 +85,20 @@ export interface VolumeBackupStatus {
   readonly problem?: string;
 }
 
+/** The data of a deleted claim, which its node keeps for seven days. */
+export interface DeletedVolume {
+  /** A restore takes this in place of a snapshot's ID. */
+  readonly id: string;
+  /** The former claim, as `NAMESPACE/CLAIM`. */
+  readonly name: string;
+  /** Where the data is now. */
+  readonly path: string;
+  readonly deletedAt: string;
+  /** Only the time in which the node runs counts. */
+  readonly remainingHours: number;
+  readonly sizeBytes?: number;
+}
+
 /** The response of `GET /v1/volume-backup`. */
 export interface VolumeBackupAnswer extends VolumeBackupStatus {
   /** True while a backup, a copy or a check runs. */
@@ -92,6 +106,8 @@ export interface VolumeBackupAnswer extends VolumeBackupStatus {
   readonly lastCopy?: VolumeCopyOutcome;
   /** Those of `volumes` whose claim an add-on's change has removed. Absent while Kubernetes does not respond. */
   readonly kept?: readonly KeptVolume[];
+  /** The data of deleted claims, oldest first. It is not backed up. */
+  readonly deleted?: readonly DeletedVolume[];
 }
 
 /** The request body of `POST /v1/volume-backup`. */

@@ -66,6 +66,8 @@ export interface VolumeSnapshot {
   readonly usedBytes?: number;
   /** True if restic read a local copy of the directory, so that its own path for the snapshot differs. */
   readonly isStaged?: boolean;
+  /** True if this is no copy, but the data of a deleted claim on the node. `at` is then the time of the deletion. */
+  readonly isDeleted?: boolean;
   /** True if it has sparse files. */
   readonly isSparse?: boolean;
   /** True if the directory had never had a file. Such a copy is used only if there is no other. */

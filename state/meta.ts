@@ -58,6 +58,8 @@ export type StateMetadataKey =
   | "disk-add"
   /** The node's new address after a move, until etcd has been updated with it (apply/move/complete.ts). */
   | "peer-address-due"
+  /** The directories of volumes that may hold the data of deleted claims (supervisor/volumes/deleted.ts). */
+  | "deleted-volume-roots"
   /** The ID of the boot in which the node moved while it ran pods (apply/move/complete.ts). */
   | "moved-in-boot"
   /**

@@ -1,4 +1,5 @@
 import type { VolumeRestoreItem, VolumeSnapshot } from "../volume-restore.ts";
+import { formatDeletedVolume } from "./deleted-volumes.ts";
 
 /** A cctl that restores volumes replaces this warning with their plan. */
 export const VOLUMES_NOT_REQUESTED_WARNING =
@@ -18,6 +19,10 @@ export function formatVolumeRestoreItem(
     snapshot === undefined
       ? "its newest copy, if it has one"
       : `the copy of ${snapshot.at} (snapshot ${formatSnapshotId(snapshot)} of ${snapshot.node})${snapshot.isEmpty === true ? ", which has no files" : ""}`;
+  if (snapshot?.isDeleted === true) {
+    const replaced = action === "overwrite" ? "; the data that this replaces is kept for seven days" : "";
+    return `${name}: ${future}given ${formatDeletedVolume({ name: snapshot.name, deletedAt: snapshot.at })}${replaced}`;
+  }
   const effect = name.startsWith("/") ? "pods find no data there" : "its pods cannot start";
   const outcomes: Readonly<Record<typeof action, string>> = {
     restore: `${future}restored from ${copy}`,

@@ -25,12 +25,12 @@ export const diskSpaceCommands: readonly CctlCommand[] = [
   {
     words: ["disk", "free"],
     operands: "ADDR",
-    summary: "Remove old logs and unused container images",
+    summary: "Remove old logs, unused images and the data of deleted claims",
     example: "cctl disk free node1 --dry-run",
     flags: [DRY_RUN_FLAG],
     run: removeAfterPreview({
       send: (client, isDryRun) => client.post(`/v1/space/free?dryRun=${isDryRun}`, {}),
-      question: "Remove old logs and unused images from",
+      question: "Remove all of this from",
     }),
   },
   {

@@ -44,7 +44,7 @@ export function formatSpaceUsage(usage: SpaceUsageAnswer, node: string, isOvervi
   const nextSteps = [
     "",
     ...(usage.filesystems.some(canLowerEvictionThreshold) ? [LOWER_EVICTION_HINT] : []),
-    `remove old logs and unused images: cctl disk free ${node}`,
+    `remove old logs, unused images and deleted claims: cctl disk free ${node}`,
     `look into a directory:             cctl disk usage ${node} PATH`,
     `delete a volume's files:           cctl disk delete ${node} PATH`,
   ];

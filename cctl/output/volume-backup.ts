@@ -1,4 +1,5 @@
 /** Formats volumes and their copies as text. All values come from a node, so they must be escaped. */
+import { describeDeletedVolume } from "../../api/messages/deleted-volumes.ts";
 import { describeKeptVolume } from "../../api/messages/kept-volumes.ts";
 import type { BackedUpVolume, VolumeBackupAnswer, VolumeBackupStatus } from "../../api/volume-backup.ts";
 import { formatSize } from "../../lib/core/size.ts";
@@ -63,6 +64,7 @@ export function listVolumeNotes(status: VolumeBackupAnswer): readonly string[] {
     problem,
     ...(status.missing ?? []).map((each) => each.problem),
     ...(status.kept ?? []).map(describeKeptVolume),
+    ...(status.deleted ?? []).map(describeDeletedVolume),
     ...failures.filter((failure) => problem?.includes(failure) !== true),
     ...volumes.map(
       ({ name, stagingProblem }) =>

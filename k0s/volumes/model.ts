@@ -56,5 +56,7 @@ export function isHelperOfOtherVolume(namespace: string, pod: string, path: stri
 /** Backups and restores keep their temporary copies in directories with these names, beside the volumes. */
 export const BACKUP_STAGE_NAME = ".corium-stage";
 export const RESTORE_STAGING_NAME = ".corium-restore";
+/** This directory beside the volumes keeps the data of deleted claims. */
+export const DELETED_VOLUMES_NAME = ".corium-deleted";
 /** This directory beside the volumes records which copy each of them continues. */
 export const DATA_ORIGIN_NAME = ".corium-origin";

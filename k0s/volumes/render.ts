@@ -4,7 +4,12 @@ import { DEFAULT_VOLUME_IMAGES } from "../../config/schema/volumes.ts";
 import { formatPortableYaml } from "../yaml.ts";
 import { resolveManifestStacks, type SecretContents } from "../../config/secrets/secret-content.ts";
 import { NEW_VOLUME_POLICY } from "./keep/render.ts";
-import { PROVISIONER_NAMESPACE as NAMESPACE, VOLUMES_PROVISIONER, VOLUMES_STORAGE_CLASS } from "./model.ts";
+import {
+  DELETED_VOLUMES_NAME,
+  PROVISIONER_NAMESPACE as NAMESPACE,
+  VOLUMES_PROVISIONER,
+  VOLUMES_STORAGE_CLASS,
+} from "./model.ts";
 
 /** The name of a stack under `manifests` cannot contain an underscore, so it never collides with this one. */
 export const VOLUMES_STACK = "corium_volumes";
@@ -19,12 +24,26 @@ mkdir -m 0777 -p "$VOL_DIR"
 sync "$VOL_DIR" "\${VOL_DIR%/*}"
 `;
 
-/** The directory is renamed first, so that a half-deleted one is not taken for a volume. */
+/**
+ * The data is only moved aside, and the node erases it later (docs/adr/0421-deleted-volumes.md). A disk that is too full
+ * even for that is freed at once. The directory is then renamed first, so that a half-deleted one is not taken for a volume.
+ */
 const TEARDOWN_SCRIPT = `set -eu
+parent=\${VOL_DIR%/*}
 name=\${VOL_DIR##*/}
-deleted="\${VOL_DIR%/*}/.deleted-\${name%%_*}"
-if [ -e "$VOL_DIR" ]; then mv "$VOL_DIR" "$deleted"; fi
-rm -rf "$deleted"
+erasing="$parent/.deleted-\${name%%_*}"
+if [ -e "$VOL_DIR" ] && ! rmdir "$VOL_DIR" 2>/dev/null; then
+  uuid=$(cat /proc/sys/kernel/random/uuid)
+  deleted="$parent/${DELETED_VOLUMES_NAME}"
+  kept="$deleted/\${uuid%%-*}"
+  if error=$(exec 2>&1; mkdir -m 0700 -p "$deleted" && mkdir -m 0700 "$kept" && mv "$VOL_DIR" "$kept/"); then
+    sync "$kept" "$deleted" "$parent"
+  else
+    echo "$error" >&2
+    case "$error" in *"No space left on device") mv "$VOL_DIR" "$erasing" ;; *) exit 1 ;; esac
+  fi
+fi
+rm -rf "$erasing"
 `;
 
 function buildRoleWithBinding(

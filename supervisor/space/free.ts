@@ -1,15 +1,26 @@
 /** Frees disk space on request. Nothing here writes to the disk that it frees, and an interrupted run can be repeated. */
+import { formatDeletedVolume } from "../../api/messages/deleted-volumes.ts";
 import type { FreedSpaceAnswer } from "../../api/space.ts";
 import type { Document } from "../../config/document.ts";
 import { listUnusedImages, removeImage } from "../../k0s/pods/images.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { DELETED_VOLUMES_NAME } from "../../k0s/volumes/model.ts";
+import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import { isAtOrBelow } from "../../lib/core/paths.ts";
 import type { GrpcClient, Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
+import {
+  type DeletedDirectory,
+  eraseDeletedDirectory,
+  holdsVolume,
+  listDeletedIn,
+  measureDeletedData,
+  toDeletedVolume,
+} from "../volumes/deleted.ts";
 import { OLD_LOGS, deleteDataArgv, oldLogsArgv } from "./argv.ts";
 import { checkDataDirectoriesSurvive, checkHoldsNoClaims } from "./delete-guard.ts";
 import type { SpaceSnapshot } from "./filesystems.ts";
 import { readDataLayout } from "./layout.ts";
-import { RESERVE_PATH, classifyPath, isBelow, isInEmptyDir } from "./model.ts";
+import { DELETED_DATA_NOTE, RESERVE_PATH, classifyPath, isBelow, isInEmptyDir } from "./model.ts";
 import { hasFindSucceeded, parseAmountsByPath } from "./parse.ts";
 import { WALK_TIMEOUT_MS, checkDataPath, describeToolFailure, measurePaths } from "./usage.ts";
 
@@ -17,6 +28,11 @@ export type Removal = Omit<FreedSpaceAnswer, "filesystems">;
 
 const removedOne = (name: string, sizeBytes: number): Removal => ({ removed: [{ name, sizeBytes }], problems: [] });
 const failedWith = (problem: string): Removal => ({ removed: [], problems: [problem] });
+
+export const joinRemovals = (all: readonly Removal[]): Removal => ({
+  removed: all.flatMap(({ removed }) => removed),
+  problems: all.flatMap(({ problems }) => problems),
+});
 
 async function removeOldLogs(host: Host, isDryRun: boolean): Promise<readonly Removal[]> {
   const removals: Removal[] = [];
@@ -48,6 +64,22 @@ async function removeUnusedImages(containerd: GrpcClient, isDryRun: boolean): Pr
   return removals;
 }
 
+/** Erases the data of deleted claims, without waiting for their seven days. */
+export async function removeDeletedVolumes(
+  host: Host,
+  deleted: readonly DeletedDirectory[],
+  isDryRun: boolean,
+): Promise<Removal> {
+  const removals: Removal[] = [];
+  for (const data of deleted.filter(holdsVolume)) {
+    const sizeBytes = (await measureDeletedData(host, data)) ?? 0;
+    const erased = isDryRun ? ok(undefined) : await eraseDeletedDirectory(host, data);
+    const name = formatDeletedVolume(toDeletedVolume(data));
+    removals.push(erased.ok ? removedOne(name, sizeBytes) : failedWith(formatErrorOnOneLine(erased.error)));
+  }
+  return joinRemovals(removals);
+}
+
 /** The logs go first, because containerd needs some space to record a removal. `containerd` is undefined without pods. */
 export async function removeLogsAndImages(
   host: Host,
@@ -55,8 +87,7 @@ export async function removeLogsAndImages(
   isDryRun: boolean,
 ): Promise<Removal> {
   const logs = await removeOldLogs(host, isDryRun);
-  const all = [...logs, ...(containerd === undefined ? [] : await removeUnusedImages(containerd, isDryRun))];
-  return { removed: all.flatMap(({ removed }) => removed), problems: all.flatMap(({ problems }) => problems) };
+  return joinRemovals([...logs, ...(containerd === undefined ? [] : await removeUnusedImages(containerd, isDryRun))]);
 }
 
 export async function releaseReserve({ files }: Host, isDryRun: boolean): Promise<Result<Removal, AppError>> {
@@ -76,6 +107,16 @@ export interface DeleteDataRequest {
   readonly busyMessage: string | undefined;
 }
 
+/** A deleted claim goes as a whole, so that nobody brings back a part of it. */
+async function deleteDeletedVolumes(host: Host, path: string, isDryRun: boolean): Promise<Result<Removal, AppError>> {
+  const kept = await listDeletedIn(host, path.slice(0, path.indexOf(`/${DELETED_VOLUMES_NAME}`)));
+  const named = kept.filter(holdsVolume).filter(({ volume }) => isAtOrBelow(volume.path, path));
+  if (named.length > 0) return ok(await removeDeletedVolumes(host, named, isDryRun));
+  return fail("in-use", `${path} is not the whole data of a deleted claim; nothing was deleted`, {
+    hint: "name a path that `cctl volume list NODE` shows",
+  });
+}
+
 /** Deletes a file or empties a directory. The directory stays, because a volume needs it with its owner and mode. */
 export async function deleteData(
   host: Host,
@@ -88,6 +129,7 @@ export async function deleteData(
   const layout = await readDataLayout(host, document);
   if (!layout.ok) return layout;
   const { kind, claim, note } = classifyPath(path, layout.value);
+  if (note === DELETED_DATA_NOTE) return deleteDeletedVolumes(host, path, isDryRun);
   if (note !== undefined) {
     return fail("in-use", `${path} holds ${note} of a volume; nothing was deleted`, {
       hint: "the node removes it when that backup or restore ends; if a restore was interrupted, run it again",

@@ -4,6 +4,7 @@ import type { SpaceConsumer } from "../../api/space.ts";
 import { INCOMING_IMAGES_DIRECTORY, K0S_DATA_DIR, K0S_IMAGES_DIR } from "../../k0s/paths.ts";
 import {
   BACKUP_STAGE_NAME,
+  DELETED_VOLUMES_NAME,
   RESTORE_STAGING_NAME,
   formatClaimName,
   parseVolumeDirectory,
@@ -41,6 +42,8 @@ const NOTE_BY_STAGING_NAME: ReadonlyMap<string, string> = new Map([
   [BACKUP_STAGE_NAME, "a backup's temporary copy"],
   [RESTORE_STAGING_NAME, "a restore's temporary copy"],
 ]);
+
+export const DELETED_DATA_NOTE = "the data of deleted claims";
 
 type Kind = SpaceConsumer["kind"];
 
@@ -93,6 +96,7 @@ export function classifyPath(path: string, layout: DataLayout): Pick<SpaceConsum
   for (const name of path.split("/")) {
     const note = NOTE_BY_STAGING_NAME.get(name);
     if (note !== undefined) return { kind: "system", note };
+    if (name === DELETED_VOLUMES_NAME) return { kind, note: DELETED_DATA_NOTE };
     const volume = parseVolumeDirectory(name);
     if (volume !== undefined) return { kind, claim: formatClaimName(volume) };
   }

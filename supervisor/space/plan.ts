@@ -55,6 +55,13 @@ export const hasSpaceToSpare = (space: FilesystemSpace, moreBytes = 0): boolean 
   space.availableBytes - moreBytes >= space.warningBytes + percentOf(space.sizeBytes, RECOVERY_MARGIN_PERCENT) &&
   !isLowOnInodes(space, RECOVERY_MARGIN_PERCENT);
 
+/** Decides whether deleted data must go early. While there is only a warning, it stays unless erasing it would end that. */
+export function needsDeletedData(space: FilesystemSpace, keptBytes: number): boolean {
+  const { state, availableBytes, warningBytes, evictionBytes = 0 } = space;
+  if (state !== "low") return state === "full";
+  return availableBytes < evictionBytes || availableBytes + keptBytes >= warningBytes;
+}
+
 const SHORTAGE_CODES = {
   bytes: { full: "space-full", low: "space-low" },
   inodes: { full: "inodes-exhausted", low: "inodes-low" },

@@ -13,14 +13,22 @@ import { withoutOverlap } from "../../lib/wait/concurrency.ts";
 import { formatOperationBusyMessage } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { recordWatcherEvents } from "../node/watch/watch-loop.ts";
+import { listDeletedDirectories } from "../volumes/deleted.ts";
 import { readSpace } from "./filesystems.ts";
-import { type Removal, deleteData, releaseReserve, removeLogsAndImages } from "./free.ts";
+import {
+  type Removal,
+  deleteData,
+  joinRemovals,
+  releaseReserve,
+  removeDeletedVolumes,
+  removeLogsAndImages,
+} from "./free.ts";
 import { listDataDirectories, readDataLayout } from "./layout.ts";
 import { measureDirectory, measureNode } from "./usage.ts";
 
 export interface SpaceDependencies {
   readonly host: Host;
-  readonly state: Pick<NodeStateStore, "events" | "operations">;
+  readonly state: Pick<NodeStateStore, "events" | "meta" | "operations">;
   readonly document: () => Document | undefined;
   readonly containerd: GrpcClient;
   readonly onFreed: () => void;
@@ -70,7 +78,13 @@ export function createSpaceService({ host, state, document, containerd, onFreed 
     },
     async free(isDryRun) {
       const hasPods = (document()?.role ?? "controller") !== "controller";
-      return report(ok(await removeLogsAndImages(host, hasPods ? containerd : undefined, isDryRun)), isDryRun);
+      const claims = await removeDeletedVolumes(
+        host,
+        await listDeletedDirectories({ host, state }, document()),
+        isDryRun,
+      );
+      const others = await removeLogsAndImages(host, hasPods ? containerd : undefined, isDryRun);
+      return report(ok(joinRemovals([claims, others])), isDryRun);
     },
     releaseReserve: async (isDryRun) => report(await releaseReserve(host, isDryRun), isDryRun),
     async deleteData(path, isDryRun) {

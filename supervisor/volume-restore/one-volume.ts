@@ -1,4 +1,5 @@
 /** Lists the snapshots of a node in service, and plans the restore of one volume or named directory. */
+import { formatDeletedVolume } from "../../api/messages/deleted-volumes.ts";
 import type { RestoreVolumeBody, VolumeRestorePlan, VolumeSnapshot } from "../../api/volume-restore.ts";
 import type { Document } from "../../config/document.ts";
 import { listLocalVolumes } from "../../k0s/volumes/list.ts";
@@ -10,7 +11,9 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { readPredecessorNames, readVolumeRestoreRecord } from "../../state/volume-restore.ts";
 import { type RepositoryDependencies, isOfCluster } from "../volume-backup/model.ts";
 import { readRepositoryIdentity } from "../volume-backup/records.ts";
+import { listDeletedVolumes } from "../volumes/deleted.ts";
 import { readMissingVolumes } from "../volumes/missing.ts";
+import { planBringBack } from "./bring-back.ts";
 import { type Catalog, readCatalog } from "./catalog.ts";
 import { type CopyChoice, chooseCopy } from "./choose-copy.ts";
 import { checkTargetWritable, hasExistingData, listIfPresent } from "./put-in-place.ts";
@@ -166,6 +169,26 @@ export async function planOneVolume(
       ? fail("volume-exists", `--empty is only for a claim whose volume is missing, which ${target.name} is not`)
       : ok({ locked: [], items: [{ ...target, action: "empty" }], warnings: [] });
   }
+  const deleted = await listDeletedVolumes(ports, document);
+  const named = deleted.find(({ id }) => id === body.snapshot);
+  const node = ports.state.baseline.get()?.hostname.toLowerCase() ?? "";
+  if (named !== undefined) return planBringBack(document, { ...target, node, hasData: hasData.value }, named);
+  const plan = await planFromCopies(ports, document, body, { target, hasData: hasData.value });
+  const others = deleted
+    .filter(({ name }) => name === target.name && body.snapshot === undefined)
+    .map((each) => `${formatDeletedVolume(each)}, is still on this node; --snapshot ${each.id} brings it back`);
+  if (others.length === 0) return plan;
+  return plan.ok
+    ? ok({ ...plan.value, warnings: [...plan.value.warnings, ...others] })
+    : err({ ...plan.error, details: [...(plan.error.details ?? []), ...others] });
+}
+
+async function planFromCopies(
+  ports: Ports,
+  document: Document,
+  body: OneVolumeRequest,
+  { target, hasData }: { readonly target: RestoreTarget; readonly hasData: boolean },
+): Promise<Result<VolumeRestorePlan, AppError>> {
   const { snapshot: id, clusterId } = body;
   const catalog = await readOwnCatalog(ports, document, body);
   if (!catalog.ok) return catalog;
@@ -180,7 +203,7 @@ export async function planOneVolume(
       : findNamedSnapshot(catalog.value, id);
   if (!choice.ok) return choice;
   const { snapshot, conflict, passedOver } = choice.value;
-  const item = { ...target, action: hasData.value ? "overwrite" : "restore", snapshot } as const;
+  const item = { ...target, action: hasData ? "overwrite" : "restore", snapshot } as const;
   const good = snapshots.filter(
     (each) => each.isEmpty !== true && isOfCluster(each, clusterId) && !passedOver.includes(each),
   );

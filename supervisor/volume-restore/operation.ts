@@ -21,6 +21,7 @@ import {
 import { createCurrentDocumentReader } from "../node/document/current-document.ts";
 import type { RepositoryDependencies } from "../volume-backup/model.ts";
 import { forgetDataOrigin } from "../volume-backup/origin.ts";
+import { bringBackDeletedData } from "./bring-back.ts";
 import { restoreError } from "./catalog.ts";
 import { listOwnTargets } from "./one-volume.ts";
 import { cleanUpStaging, createEmptyVolume } from "./put-in-place.ts";
@@ -100,6 +101,11 @@ async function restoreItem(
     const forgotten = await forgetDataOrigin(ports.host, item.path);
     return forgotten.ok ? createEmptyVolume(ports.host, document, item) : forgotten;
   }
+  if (snapshot.isDeleted === true)
+    return bringBackDeletedData(ports.host, document, item, {
+      source: snapshot.path,
+      mayOverwrite: action === "overwrite",
+    });
   const access = { document, cluster: document.cluster.name, passwords };
   const done = await restoreCopy(ports, access, item, snapshot, { mayOverwrite: action === "overwrite" });
   if (!done.ok) return err(restoreError(name, snapshot, done.error));

@@ -113,7 +113,7 @@ function listMountingPods(table: readonly MountTableEntry[], path: string): read
     .flatMap(({ point }) => /\/kubelet\/pods\/([^/]+)\//.exec(point)?.[1] ?? []);
 }
 
-async function checkUnused(host: Host, { name, path }: RestoreTarget, currentPath: string): Done {
+export async function checkUnused(host: Host, { name, path }: RestoreTarget, currentPath: string): Done {
   const [users, table] = await Promise.all([listDirectoryUsers(host, path), readMountTable(host.files)]);
   if (!users.ok) return users;
   if (!table.ok) return table;

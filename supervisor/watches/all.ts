@@ -67,6 +67,7 @@ import { createRollbackNetworkWatcher } from "../upgrade/network-blame.ts";
 import { createStoppedPodWatcher } from "../pressure/stopped-pod-watch.ts";
 import { createSpaceWatcher } from "../space/watch.ts";
 import { createDiskWriteWatcher } from "../space/write-watch.ts";
+import { createDeletedVolumeWatcher } from "../space/deleted-watch.ts";
 import { createKeptVolumeWatcher } from "../volumes/keep-watch.ts";
 import { createMissingVolumeWatcher } from "../volumes/missing-watch.ts";
 import { createVolumePlacementWatcher } from "../volumes/placement-watch.ts";
@@ -183,6 +184,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     space,
     diskWrites: createDiskWriteWatcher({ ...ports("disk-writes.json"), document: inServiceDocument }),
     missingVolumes: createMissingVolumeWatcher({ host, state, emit, document, node }),
+    deletedVolumes: createDeletedVolumeWatcher({ host, state, emit, document: inServiceDocument }),
     keptVolumes: createKeptVolumeWatcher({
       ...ports("kept-volumes.json"),
       isNeeded: () => isController() && document()?.volumes !== undefined,

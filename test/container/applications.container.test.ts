@@ -62,6 +62,7 @@ describeRealLife("an add-on whose claims change", (step) => {
 describeRealLife("a single node that gets volumes in service", (step) => {
   step("forms", expectSingleNodeForms);
   step("binds a claim that was pending", volumes.expectPendingClaimBindsInService);
+  step("brings a deleted claim back", volumes.expectDeletedClaimBroughtBack);
   step("keeps the path while it has data", volumes.expectPathKeptWhileDataExists);
   step("starts no pod without its data", volumes.expectPodWaitsForMissingDisk);
   step("drops the class after the last claim", volumes.expectBlockRemovedAfterLastClaim);

@@ -53,7 +53,7 @@ export const volumeRestoreCommands: readonly CctlCommand[] = [
     summary: "Restore one claim (NAMESPACE/NAME) or named directory from a copy",
     example: "cctl volume restore node1 shop/data --dry-run",
     flags: [
-      { name: "snapshot", value: "ID", help: "Restore this snapshot of any claim (default: the claim's newest)" },
+      { name: "snapshot", value: "ID", help: "Restore this snapshot or deleted claim (default: the newest copy)" },
       PREFER_FLAG,
       { name: "empty", help: "Create a missing volume without data, so that its pods can start" },
       { name: "stop-pods", help: "Stop the workloads that use the claim, and start them afterwards" },
@@ -200,6 +200,7 @@ function formatRepeatCommand(client: NodeClient, target: string, item: VolumeRes
 
 function chooseQuestion({ name, action, snapshot }: VolumeRestoreItem, isNamed: boolean): string | undefined {
   if (action === "empty") return `Start ${name} without its data`;
+  if (snapshot?.isDeleted === true) return `Bring the deleted data back into ${name}`;
   if (action !== "restore") return `Delete the current data of ${name} and restore the copy`;
   return snapshot?.isFromFuture === true && !isNamed ? `Restore ${name} from a copy with a future date` : undefined;
 }

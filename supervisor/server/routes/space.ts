@@ -42,7 +42,7 @@ export const SPACE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/space/free",
     role: "admin",
-    summary: "Remove old logs and unused container images",
+    summary: "Remove old logs, unused images and the data of deleted claims",
     query: [DRY_RUN],
     run: async ({ services, isDryRun }) => respond(await services.space?.free(isDryRun)),
   },

@@ -12,6 +12,7 @@ import { findBackupFence } from "../../node/lifecycle/fence-file.ts";
 import { findKubeletIdentity } from "../../node/lifecycle/first-start.ts";
 import { findConflictingOperation, planVolumeTask } from "../../volume-backup/run-task.ts";
 import { createVolumeBackupStatusReader } from "../../volume-backup/status.ts";
+import { listDeletedVolumes } from "../../volumes/deleted.ts";
 import { readRunningDocument } from "../controller.ts";
 import { type ErrorResponse, formatErrorForResponse, jsonResponse, problem } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
@@ -60,10 +61,12 @@ async function handleGetStatus({ services }: RouteContext): Promise<RouteResult<
   const node = findKubeletIdentity(services.state, document?.role)?.name;
   const published = node === undefined || volumes.length === 0 ? [] : await queryOwnKeptVolumes(services.host, node);
   const kept = published.filter(({ path }) => volumes.some((volume) => volume.path === path));
+  const deleted = await listDeletedVolumes(services, document);
   return jsonResponse(200, {
     volumes,
     ...status,
     ...(kept.length > 0 && { kept }),
+    ...(deleted.length > 0 && { deleted }),
     ...(lastCopy && { lastCopy }),
     isRunning: running.value,
   });

@@ -163,6 +163,6 @@ export const KEPT_VOLUME_STEPS: readonly (readonly [title: string, run: (site: L
   ["keeps the old and the new volume when Helm rolls back", expectRollbackKeepsBoth],
   ["explains a larger size in a StatefulSet", expectTemplateSizeExplained],
   ["keeps the data of upgrades that no daemon sees", expectUnwatchedUpgradesKeepData],
-  ["loses the data of a claim that kubectl deletes", expectKubectlDeletesData],
-  ["loses its data when it is removed, but not the kept volumes", expectRemovalDeletesData],
+  ["gives up the volume of a claim that kubectl deletes", expectKubectlDeletesData],
+  ["gives up its volumes when it is removed, but not the kept ones", expectRemovalDeletesData],
 ];

@@ -6,6 +6,7 @@ import { eventually } from "../harness/eventually.ts";
 import { WORKLOAD_IMAGE } from "../harness/workload.ts";
 
 const CONTENT = "order 1001";
+const DELETED_DATA = "/var/lib/volumes/.corium-deleted";
 const SECOND_PATH = "/srv/volumes";
 
 /** The first machine is the controller. The volume is on the last one, which may be the same. */
@@ -58,6 +59,23 @@ export async function expectPendingClaimBindsInService(site: LifeSite): Promise<
   await expectPodWritesTo(site, "/var/lib/volumes");
 }
 
+/** The provisioner's own helper pod moves the data aside. */
+export async function expectDeletedClaimBroughtBack(site: LifeSite): Promise<void> {
+  const [name, { operator }] = [holderName(site), site.lab];
+  const findId = async () => /--snapshot (\w+)/.exec(await runCctlOrThrow(operator, ["volume", "list", name]))?.[1];
+  const readOrders = () => kubectl(site, ["exec", "notes", "--", "sh", "-c", "cat /data/orders || echo none"]);
+  await kubectl(site, ["delete", "pod/notes", "pvc/notes"]);
+  const id = await eventually("the node to list the deleted claim", findId);
+  await createPodWithClaim(site);
+  expect(await eventually("the pod to start on a new volume", readOrders)).toContain("none");
+  await kubectl(site, ["delete", "pod/notes"]);
+  const restore = ["volume", "restore", name, "default/notes", "--snapshot", id, "--yes"];
+  await eventually("the volume to be unmounted and restored", () => runCctlOrThrow(operator, restore));
+  await createPodWithClaim(site);
+  expect(await eventually("the pod to start on the old data", readOrders)).toContain(CONTENT);
+  expect(await findId()).toBeUndefined();
+}
+
 export async function expectPathKeptWhileDataExists(site: LifeSite): Promise<void> {
   for (const volumes of [{ path: SECOND_PATH }, undefined]) {
     setVolumes(site, volumes);
@@ -84,6 +102,9 @@ export async function expectBlockRemovedAfterLastClaim(site: LifeSite): Promise<
   const isEmpty = async (...argv: readonly string[]): Promise<boolean> =>
     (await kubectl(site, ["get", ...argv, "-o", "name", "--ignore-not-found"])).trim() === "";
   await eventually("the volume to be deleted", () => isEmpty("pv"));
+  const usage = await runCctlOrThrow(site.lab.operator, ["disk", "usage", holderName(site)]);
+  expect(usage).toContain("the data of deleted claims");
+  await runCctlOrThrow(site.lab.operator, ["disk", "delete", holderName(site), DELETED_DATA, "--yes"]);
   expect((await onHolder(site, "ls -A /var/lib/volumes")).trim()).toBe("");
   setVolumes(site, undefined);
   await site.apply();
