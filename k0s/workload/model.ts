@@ -1,14 +1,14 @@
 /** What a controller reports about the workloads that it watches. */
 
-/** On a workload or its namespace, `include` adds workloads to the health checks and `exclude` leaves them out. */
+/** On a workload or its namespace, `exclude` leaves workloads out of the health checks, and `include` requires them. */
 export const HEALTH_LABEL = "corium/health";
 
 /** k0s puts this label on every object of a stack. */
 export const STACK_LABEL = "k0s.k0sproject.io/stack";
 
 /**
- * Why a workload is watched. `k0s`: it is one of k0s's own. `document`: it comes from an add-on, `manifests` or
- * `volumes`. `label`: it or its namespace has the label `corium/health=include`.
+ * Where a workload comes from. `k0s`: it is one of k0s's own. `document`: it comes from an add-on, `manifests` or
+ * `volumes`. `label`: it comes from anywhere else, and the label `corium/health=exclude` does not leave it out.
  */
 export type WorkloadOrigin = "k0s" | "document" | "label";
 

@@ -9,7 +9,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { labelsAt, listAt, textAt } from "./fields.ts";
 import { readHealthLabel } from "./parse.ts";
 import { listAllPages } from "./snapshot.ts";
-import { selectWatched } from "./survey.ts";
+import { selectRequired } from "./survey.ts";
 import type { ListedWorkload } from "./watched.ts";
 
 /** The `id` of the workload that each Service has last selected, by the Service's `NAMESPACE/NAME`. */
@@ -60,7 +60,7 @@ export async function surveyServices(
     if (workload === undefined) continue;
     served[`${namespace}/${name}`] = workload.id;
     if (selected !== undefined || (workload.status?.ready ?? 0) === 0) continue;
-    const watched = await selectWatched(host, [workload]);
+    const watched = await selectRequired(host, [workload]);
     if (!watched.ok) return watched;
     const isConnected = watched.value.length === 0 ? ok(true) : await hasEndpoints(host, namespace, name);
     if (!isConnected.ok) return isConnected;

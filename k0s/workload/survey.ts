@@ -52,8 +52,8 @@ const MAX_EXPLAINED_PODS = 3;
 
 const hasTooFewPods = ({ ready, wanted, isRollingOut }: WorkloadStatus): boolean => ready < wanted || isRollingOut;
 
-/** Applies the label. A workload's own label beats that of its namespace. */
-export async function selectWatched(
+/** Leaves out the excluded workloads. A workload's own label beats that of its namespace, which it otherwise gets. */
+async function selectWatched(
   host: Host,
   workloads: readonly ListedWorkload[],
 ): Promise<Result<readonly WatchedWorkload[], AppError>> {
@@ -70,10 +70,23 @@ export async function selectWatched(
   return ok(
     workloads.flatMap((workload) => {
       const label = workload.label ?? labels.get(workload.namespace);
-      const origin = workload.origin ?? (label === "include" ? "label" : undefined);
-      return origin === undefined || label === "exclude" ? [] : { ...workload, origin };
+      return label === "exclude" ? [] : { ...workload, label, origin: workload.origin ?? "label" };
     }),
   );
+}
+
+/**
+ * Selects the watched workloads that are declared or labeled `include`. A check that can fail a command uses only these,
+ * so that an application that is not in the file fails no apply and no rehearsal.
+ */
+export async function selectRequired(
+  host: Host,
+  workloads: readonly ListedWorkload[],
+): Promise<Result<readonly WatchedWorkload[], AppError>> {
+  const watched = await selectWatched(host, workloads);
+  return watched.ok
+    ? ok(watched.value.filter(({ origin, label }) => origin !== "label" || label === "include"))
+    : watched;
 }
 
 /** Events only refine a cause, so a failure to list them is ignored. */

@@ -1,4 +1,4 @@
-/** Warns about a misspelled value of the health label, which would otherwise leave a workload unwatched unnoticed. */
+/** Warns about a misspelled value of the health label, which is ignored. */
 import { type InvalidHealthLabel, listInvalidHealthLabels } from "../../k0s/workload/invalid-labels.ts";
 import { HEALTH_LABEL } from "../../k0s/workload/model.ts";
 import {

@@ -66,7 +66,7 @@ test.each<[string, string | null, (shop: Shop) => unknown]>([
     "app",
     ({ deployment }) => Object.assign(deployment ?? {}, { status: {} }),
   ],
-  ["served a workload that is not watched", null, () => undefined],
+  ["served a workload that is not in the file, so that no apply fails for it", null, () => undefined],
 ])("ignores a changed selector if the Service %s", async (_, stack, change) => {
   const shop = await createShop(stack);
   shop.select("db");

@@ -286,7 +286,9 @@ describe("what is watched", () => {
   test.each([
     ["app", undefined, undefined, "workload-down"],
     ["kubeproxy", undefined, undefined, "system-workload-down"],
-    [null, undefined, undefined, undefined],
+    [null, undefined, undefined, "labeled-workload-down"],
+    [null, "exclude", undefined, undefined],
+    [null, undefined, "exclude", undefined],
     [null, "include", undefined, "labeled-workload-down"],
     [null, "include", "exclude", undefined],
     [null, "exclude", "include", "labeled-workload-down"],

@@ -1,6 +1,6 @@
 /**
- * Checks on a controller that the workloads of k0s and of the document have their pods ready, and that the components
- * which report this are running themselves.
+ * Checks on a controller that the cluster's workloads have their pods ready, and that the components which report this
+ * are running themselves.
  */
 import { isSimulatorVersion } from "../../k0s/status.ts";
 import type { HealthProblem } from "../../api/checks/model.ts";

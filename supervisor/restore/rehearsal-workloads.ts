@@ -1,10 +1,10 @@
 /**
  * Decides what a rehearsal requires beyond a real restore. A real restore must finish without a workload that was already
- * down, but a rehearsal has to show that the backup brings back everything that the health checks watch.
+ * down, but a rehearsal has to show that the backup brings back everything that is declared or labeled `include`.
  */
 import { pollChartStates, readConfiguredCharts } from "../../k0s/charts/query.ts";
 import type { MissingWorkload } from "../../k0s/workload/missing.ts";
-import { selectWatched } from "../../k0s/workload/survey.ts";
+import { selectRequired } from "../../k0s/workload/survey.ts";
 import { createWorkloadLister } from "../../k0s/workload/watched.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -34,7 +34,7 @@ export function createRehearsalRequirementsReader(host: Host, stacks: () => read
   const listWorkloads = createWorkloadLister(host);
   return async (notRunning: readonly string[]): Promise<Result<RestoreRequirements, AppError>> => {
     const listed = await listWorkloads(stacks());
-    const watched = listed.ok ? await selectWatched(host, listed.value) : listed;
+    const watched = listed.ok ? await selectRequired(host, listed.value) : listed;
     if (!watched.ok) return watched;
     const addons = await findAbsentAddons(host);
     if (!addons.ok) return addons;

@@ -24,6 +24,7 @@ const EXPECTED_CAUSES = {
   "workload default/hog": "OOMKilled",
   "workload default/db": "Unschedulable",
   "workload gitops/included": "CrashLoopBackOff",
+  "workload default/unlabeled": "CrashLoopBackOff",
 };
 
 function renderDeployment(name: string, script = "sleep 1d", metadata: object = {}): string {
@@ -93,10 +94,10 @@ async function expectSiteRuns(site: LifeSite): Promise<void> {
 async function expectCausesNamed(site: LifeSite): Promise<void> {
   await kubectl(site, "scale deployment/idle --replicas=0");
   await kubectl(site, "create namespace gitops");
-  await kubectl(site, "label namespace gitops corium/health=include");
+  await kubectl(site, "label namespace gitops corium/health=exclude");
   for (const [name, metadata] of [
-    ["included", { namespace: "gitops" }],
-    ["excluded", { namespace: "gitops", labels: { "corium/health": "exclude" } }],
+    ["included", { namespace: "gitops", labels: { "corium/health": "include" } }],
+    ["excluded", { namespace: "gitops" }],
     ["unlabeled", {}],
   ] as const)
     await kubectl(site, "apply -f -", renderDeployment(name, "false", metadata));
@@ -127,11 +128,13 @@ async function expectRerunFails(site: LifeSite): Promise<void> {
   expect(exitCode).toBe(1);
   expect(output).toContain("c1: workload default/db: 0 of 1 pods ready (Unschedulable)");
   expect(output).toContain("c1: warning: workload gitops/included");
+  expect(output).toContain("c1: warning: workload default/unlabeled");
 }
 
 async function expectChecksClear(site: LifeSite): Promise<void> {
   await kubectl(site, "rollout undo deployment/web deployment/hog deployment/db");
-  await kubectl(site, "label namespace gitops corium/health-");
+  await kubectl(site, "label -n gitops deployment/included corium/health-");
+  await kubectl(site, "label deployment/unlabeled corium/health=exclude");
   for (const name of SYSTEM_DAEMON_SETS) await kubectl(site, `rollout undo -n kube-system daemonset/${name}`);
   await editCorefile(site, "mistakes", "errors");
   await until(

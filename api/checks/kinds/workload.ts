@@ -55,14 +55,15 @@ export const WORKLOAD_CHECK_KINDS = {
   },
   "labeled-workload-down": {
     ...WORKLOAD_DOWN,
-    meaning: "A workload that the label `corium/health=include` selects has too few pods ready.",
+    meaning:
+      "A workload from kubectl, GitOps or an operator has too few pods ready, and lacks the label `corium/health=exclude`.",
     rank: "workload",
     apply: "never",
   },
   "service-disconnected": {
     name: "service {subject}",
     meaning:
-      "A Service no longer selects the pods of a watched workload, and has no endpoints although they are ready.",
+      "A Service no longer selects the pods of a workload that is declared or labeled `corium/health=include`, and has no endpoints although they are ready.",
     severity: "degraded",
     rank: "workload",
     summary: "the Service {subject} has no endpoints",
