@@ -31,6 +31,7 @@ import type { RestoreConflict } from "./restore-conflict.ts";
 import type { SecretEncryptionState } from "../k0s/secret-encryption/model.ts";
 
 export interface HealthAnswer {
+  /** Without a verdict, `degraded` means that k0s was down at its last poll, or that a background check is failing. */
   readonly status: "ok" | "degraded" | "maintenance";
   readonly role?: Role;
   readonly version: string;

@@ -128,6 +128,7 @@ export function createDaemonServices(start: DaemonStart) {
     secretEncryption: watches.secretEncryption.status,
     etcd: watches.etcd.health,
     datastore: watches.datastore.datastore,
+    isK0sDown: watches.k0s.isDown,
     healthProblems: watches.healthProblems,
     watchedChecks: watches.watchedChecks,
     collectors: createStatusCollectors(host, state, {

@@ -9,6 +9,37 @@ import {
   statusTestPaths,
   createTestStatusService,
 } from "../../test/support/status-fixture.ts";
+import { createCurrentDocumentReader } from "../node/document/current-document.ts";
+import { createK0sWatcher } from "../system/k0s-watch.ts";
+
+test.each([
+  ["single", "k0scontroller.service"],
+  ["worker", "k0sworker.service"],
+] as const)("the plain health of a %s node follows %s, and runs no program", async (role, unit) => {
+  const state = createInMemoryState();
+  markBootstrapped(state, role === "worker" ? "role: worker\njoin: { tokenFrom: { file: /token } }\n" : undefined);
+  const host = createStatusTestHost({ units: { [unit]: { activeState: "active" } } });
+  const readKnown = createCurrentDocumentReader(state);
+  const watcher = createK0sWatcher({ host, emit() {}, document: () => readKnown()?.document });
+  const service = createTestStatusService(state, { host, isK0sDown: watcher.isDown });
+  async function expectStatus(status: "ok" | "degraded"): Promise<void> {
+    await watcher.round();
+    const calls = host.calls.length;
+    expect([await service.health(), host.calls.length]).toEqual([{ status, role, version: "1.2.3" }, calls]);
+  }
+  await expectStatus("ok");
+  await host.systemd.stop(unit);
+  await expectStatus("degraded");
+  await host.systemd.start(unit);
+  await expectStatus("ok");
+});
+
+test("the plain health is degraded while a watch reports a fault", async () => {
+  const state = createInMemoryState();
+  markBootstrapped(state);
+  const healthProblems = () => [{ code: "workloads-unknown", cause: "connection refused" } as const];
+  expect((await createTestStatusService(state, { healthProblems }).health()).status).toBe("degraded");
+});
 
 test("reports unhealthy when k0s is down or the state disk is full", async () => {
   const state = createInMemoryState();
@@ -26,8 +57,6 @@ test("reports unhealthy when k0s is down or the state disk is full", async () =>
     verdict: "unhealthy",
     problems: ["k0s: k0scontroller.service is not active"],
   });
-  // A plain liveness check does not wait for any program.
-  expect(await stopped.health()).toEqual({ status: "ok", role: "single", version: "1.2.3" });
 
   const statusWithFreeBytes = (avail: number) => {
     const filesystems = [

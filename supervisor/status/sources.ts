@@ -60,4 +60,6 @@ export interface NodeStatusDependencies extends Partial<HealthSource> {
   /** Returns the etcd members from the etcd watch. */
   readonly etcd?: () => NodeAnswer["etcd"];
   readonly datastore?: () => NodeAnswer["datastore"];
+  /** Returns what the k0s watch has last seen. */
+  readonly isK0sDown?: () => boolean;
 }

@@ -312,6 +312,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
   };
   const snapshots = createStatusCache(collectConsistent, host.clock, () => state.revision());
   const node = (maxAgeMs = 0): Promise<NodeAnswer> => (maxAgeMs > 0 ? snapshots.within(maxAgeMs) : snapshots.now());
+  const hasKnownFault = (): boolean => input.isK0sDown?.() === true || (input.healthProblems?.() ?? []).length > 0;
   const recordedHealth = createLastValueCache<{ readonly role: Document["role"]; readonly phase: Phase | undefined }>();
 
   return {
@@ -323,7 +324,9 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       // On a node in service, a plain health check runs no programs, so that it responds under any load.
       const phase = recorded ?? phaseOf(await input.bootstrap.state());
       const evaluated = withVerdict ? (await node()).health : undefined;
-      const isDegraded = phase === "degraded" || (evaluated !== undefined && evaluated.verdict !== "healthy");
+      const isDegraded =
+        phase === "degraded" ||
+        (evaluated === undefined ? phase === "in-service" && hasKnownFault() : evaluated.verdict !== "healthy");
       return {
         status: isDegraded ? "degraded" : phase === "maintenance" ? "maintenance" : "ok",
         ...(role === undefined ? {} : { role }),

@@ -46,6 +46,7 @@ import { createUnfinishedJoinWatcher } from "../cluster/unfinished-join-watch.ts
 import { createHealthLabelWatcher } from "../applications/health-label-watch.ts";
 import { createHookWatcher } from "../applications/hook-watch.ts";
 import { createImageBundleOrderReconciler } from "../applications/image-order-watch.ts";
+import { createK0sWatcher } from "../system/k0s-watch.ts";
 import { createKubeconfigWatcher } from "../certificates/kubeconfig-watch.ts";
 import { createLabelsWatcher } from "../cluster/labels-watch.ts";
 import { createLateDiskWatcher } from "../storage/late-disk-watch.ts";
@@ -219,6 +220,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     }),
     pids: createPidWatcher(ports("pids.json")),
     stoppedPods,
+    k0s: createK0sWatcher({ host, emit, document: inServiceDocument }),
     clock: createClockWatcher(ports("clock.json")),
     rollbackNetwork: createRollbackNetworkWatcher({ host, state, paths, emit }),
     ethernet: createEthernetWatcher({ host, state, emit }),
@@ -312,6 +314,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
         config,
         addons,
         ownMachineWatches.hooks,
+        ownMachineWatches.k0s,
         workloads,
         ownMachineWatches.dns,
         ...Object.values(network),

@@ -30,8 +30,7 @@ export const STATUS_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/health",
     role: "readonly",
-    summary:
-      "Check that the API responds; health checks run only with verdict=true, and an unhealthy node also returns 200",
+    summary: "Get the last known health; checks run only with verdict=true, and an unhealthy node also returns 200",
     query: [
       {
         name: "verdict",
