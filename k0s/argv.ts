@@ -29,7 +29,7 @@ export const joinsExistingCluster = (document: Document): boolean =>
   document.join?.token !== undefined || document.join?.tokenFrom !== undefined;
 
 /**
- * Returns true if a new installation turns k0s's Autopilot off. Autopilot cannot replace the k0s of a read-only image,
+ * Returns true if a first boot or an upgrade turns k0s's Autopilot off. Autopilot cannot replace the k0s of a read-only image,
  * and its role lets every kubelet change all Nodes and delete all pods. Workers follow their controllers. A manifest
  * with one of Autopilot's kinds could not be applied without it.
  */

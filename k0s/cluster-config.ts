@@ -4,6 +4,7 @@ import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { isDualStack, overlayNodeAddress } from "./addresses.ts";
 import { apiServerArguments } from "./api-server/render.ts";
 import { deepMergeK0sConfig, isMap, type PlainMap } from "./merge.ts";
+import { K0S_DATA_DIR } from "./paths.ts";
 import { valuesFromField } from "../config/secrets/secret-content.ts";
 import { renderValuesPlaceholder } from "./secret-content.ts";
 import { computeKubeRouterPodMtu, findNodeOverlayMtu } from "./pod-network.ts";
@@ -14,6 +15,12 @@ import { buildEncryptionConfig } from "./secret-encryption/model.ts";
 
 /** VXLAN adds this much to each IPv4 pod packet. */
 const VXLAN_BYTES = 50;
+
+/**
+ * This is k0s's default with `_synchronous=FULL`, without which a power loss undoes the last commits (ADR 0415). The path
+ * must never change, because k0s would start with an empty datastore.
+ */
+const SQLITE_DATA_SOURCE = `sqlite://file:${K0S_DATA_DIR}/db/state.db?mode=rwc&_journal=WAL&_synchronous=FULL`;
 
 const unique = <T>(items: readonly T[]): T[] => [...new Set(items)];
 
@@ -79,8 +86,7 @@ function loadBalancing(document: Document, addresses: RecordedNodeIps): PlainMap
 }
 
 function storageSection(document: Document, addresses: RecordedNodeIps): PlainMap {
-  // kine without a dataSource is k0s's own SQLite file.
-  if (document.storage.type === "sqlite") return { type: "kine" };
+  if (document.storage.type === "sqlite") return { type: "kine", kine: { dataSource: SQLITE_DATA_SOURCE } };
   const peerAddress = overlayNodeAddress(document) ?? addresses.peerAddress;
   return withoutUndefined({ type: "etcd", etcd: peerAddress === undefined ? undefined : { peerAddress } });
 }

@@ -34,13 +34,15 @@ export function unitCommandFromInstallArgv(installArgv: readonly string[]): K0sU
 export const isSameUnitCommand = (found: K0sUnitCommand, wanted: K0sUnitCommand): boolean =>
   includesAllK0sArguments(found, wanted) && includesAllK0sArguments(wanted, found);
 
-/** Returns true if `one` has every argument of `other`. It may have more. */
+/** Returns true if `one` has every argument of `other`. It may have more, and disable more components. */
 export function includesAllK0sArguments(one: K0sUnitCommand, other: K0sUnitCommand): boolean {
   if (one.binary !== other.binary || one.command !== other.command) return false;
   const isDefault = (name: string, value: string): boolean => DEFAULT_FLAGS.get(name) === value;
+  const disabled = one.flags.get("disable-components")?.split(",") ?? [];
   return [...other.flags].every(
     ([name, value]) =>
       normalizeFlag(name, one.flags.get(name)) === normalizeFlag(name, value) ||
+      (name === "disable-components" && value.split(",").every((component) => disabled.includes(component))) ||
       (!one.flags.has(name) && isDefault(name, value)),
   );
 }

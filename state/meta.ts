@@ -24,7 +24,7 @@ export type StateMetadataKey =
   | "confirmed-link"
   /** The part of the baseline that names the interface of the virtual IP (state/baseline.ts). */
   | "vrrp-interface"
-  /** The part of the baseline that says that k0s was installed without Autopilot (state/baseline.ts). */
+  /** The part of the baseline that says that k0s runs without Autopilot (state/baseline.ts). */
   | "autopilot-off"
   /** The last audit record of the console that the daemon has printed at its start (supervisor/server/audit-journal.ts). */
   | "audit-printed-seq"

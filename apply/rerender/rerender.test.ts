@@ -49,7 +49,7 @@ interface UpgradedNode extends ApplyTestNode {
 /** Returns true if the k0s unit has the command that this release wants. */
 function hasCurrentCommand(node: Pick<ApplyTestNode, "fake" | "state">): boolean {
   const { document } = parseDocument(baselineOf(node).document.text, { nowMs: 0 });
-  const argv = document === undefined ? null : k0sInstallArgv(document, {});
+  const argv = document === undefined ? null : k0sInstallArgv(document, {}, true);
   const found = parseK0sUnitCommand(node.fake.text(UNIT) ?? "");
   return found.ok && argv !== null && isSameUnitCommand(found.value, unitCommandFromInstallArgv(argv));
 }
@@ -153,6 +153,21 @@ test("updates the k0s arguments and keeps the rest of the unit", async () => {
   // k0s wrote the unit, so it has no recorded digest and does not count as a manual edit.
   expect(baselineOf(node).rendered[UNIT]).toBeUndefined();
   expect(node.fake.paths("/var/lib/corium/by-hand")).toEqual([]);
+});
+
+test.each([
+  ["autopilot,update-prober", "v1", "yes"],
+  ["update-prober", "autopilot.k0sproject.io/v1beta2", undefined],
+])("disables %s on an older controller whose manifest uses %s", async (disabled, apiVersion, recorded) => {
+  const document = DOCUMENT.replace("apiVersion: v1", `apiVersion: ${apiVersion}`);
+  const node = createUpgradedNode([CONFIG], document.replace("name: n1", "name: n1, kubelet: {maxPods: 50}"));
+  putPersistent(node.fake, UNIT, unitWith(`${OLD_FLAGS} --disable-components=update-prober --single=true`));
+  expect(await node.run()).toBe("succeeded");
+  for (const path of [UNIT, `${UNIT}.d/60-corium-kubelet.conf`])
+    expect(node.fake.text(path)).toContain(` --disable-components=${disabled} `);
+  expect(node.fake.paths("/var/lib/corium/by-hand")).toEqual([]);
+  // After a rollback, 0.2.2 derives the command that it expects from this key.
+  expect(node.state().meta.get("autopilot-off")).toBe(recorded);
 });
 
 test("keeps hand-added k0s arguments if the unit needs no change, and otherwise saves a copy of the unit", async () => {

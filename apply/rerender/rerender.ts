@@ -8,7 +8,7 @@ import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { collectInlineSecrets } from "../../config/secrets/secrets.ts";
 import { listDocumentMountPoints } from "../../config/storage/mount-points.ts";
 import { runK0sConfigValidate } from "../../k0s/run-steps.ts";
-import { k0sUnitNameOf } from "../../k0s/argv.ts";
+import { k0sUnitNameOf, shouldDisableAutopilot } from "../../k0s/argv.ts";
 import type { K0sUnitCommand } from "../../k0s/model.ts";
 import { K0S_CONFIG_PATH, k0sUnitFilePath } from "../../k0s/paths.ts";
 import { isUnitActiveOrStarting, readK0sVersion, k0sServiceName } from "../../k0s/service/control.ts";
@@ -162,11 +162,18 @@ interface RerenderContext {
   readonly isDone: boolean;
 }
 
+/** The baseline records the choice, so that the previous release expects the same k0s command after a rollback. */
+const withAutopilotOff = (context: RerenderContext): RerenderContext =>
+  context.isDone || !shouldDisableAutopilot(context.document)
+    ? context
+    : { ...context, baseline: { ...context.baseline, isAutopilotOff: true } };
+
 /**
  * Runs the re-render and returns the paths left pending. On error the files are already restored, or the next daemon
  * start restores them.
  */
-async function executeRerender(context: RerenderContext): Promise<Result<readonly string[], AppError>> {
+async function executeRerender(given: RerenderContext): Promise<Result<readonly string[], AppError>> {
+  const context = withAutopilotOff(given);
   const { dependencies, run, baseline } = context;
   const { host, paths } = dependencies;
   const planned = await run.step(RERENDER_STEPS[0], () => prepareRerender(context));

@@ -5,7 +5,7 @@ export interface FirstBootChoices {
   readonly addresses: RecordedNodeIps;
   /** The name or MAC address of the interface that holds the virtual IP if the document names none. */
   readonly vrrpInterface?: string | undefined;
-  /** True if k0s was installed without Autopilot. A node that an earlier release installed keeps it. */
+  /** True if k0s runs without Autopilot. An upgrade can also set it, but an apply never changes it. */
   readonly isAutopilotOff?: boolean | undefined;
 }
 

@@ -92,7 +92,7 @@ test(
     await until("the add-on", () => hasAddon(after), LIMIT);
     expect(await readUids(after)).toBe(uidsBefore);
     expect(await after.shell.must(`systemctl show ${K0S_UNIT} -p ExecStart`)).toContain(
-      "--disable-components=update-prober",
+      "--disable-components=autopilot,update-prober",
     );
     const node = await until(
       "in sync",

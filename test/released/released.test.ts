@@ -56,7 +56,7 @@ describe.each(["founder", "joined", "worker", "alone"])("%s", (name) => {
     const unit = `/etc/systemd/system/${unitOf(name)}`;
     // A worker has no k0s.yaml, and its k0s unit does not change.
     expect(changed).toEqual(name === "worker" ? [] : [CONFIG, ...(name === "founder" ? [TIMER_SERVICE] : []), unit]);
-    expect(node.fake.text(unit)).not.toContain("autopilot");
+    expect(node.fake.text(unit)?.includes("--disable-components=autopilot,")).toBe(name !== "worker");
     expect(node.fake.paths("/var/lib/corium/by-hand")).toEqual([]);
     expect(node.state.baseline.get()?.renderVersion).toBe(RENDER_VERSION);
     for (const unit of node.fake.unitTable.keys()) await node.fake.systemd.start(unit);
@@ -86,16 +86,20 @@ describe.each(["founder", "joined", "worker", "alone"])("%s", (name) => {
   });
 });
 
-test.each(["founder", "joined", "alone"])("%s keeps its add-ons and storage", async (name) => {
-  const node = open(name);
-  const seen = (): object => ({ addons: addonsOf(node), storage: configOf(node).spec.storage });
-  const before = seen();
-  expect(before).toMatchObject({
-    addons: [{ name: "web", version: "1.2.3" }, ...(name === "alone" ? [] : [{ name: "db" }])],
-  });
-  await start(node);
-  expect(seen()).toEqual(before);
-});
+test.each(["founder", "joined", "alone"])(
+  "%s keeps its add-ons and its datastore, and SQLite syncs each commit",
+  async (name) => {
+    const node = open(name);
+    const seen = (): object => ({ addons: addonsOf(node), storage: configOf(node).spec.storage });
+    const before = seen();
+    const kine = { dataSource: "sqlite://file:/var/lib/k0s/db/state.db?mode=rwc&_journal=WAL&_synchronous=FULL" };
+    expect(before).toMatchObject({
+      addons: [{ name: "web", version: "1.2.3" }, ...(name === "alone" ? [] : [{ name: "db" }])],
+    });
+    await start(node);
+    expect(seen()).toEqual({ ...before, ...(name === "alone" && { storage: { type: "kine", kine } }) });
+  },
+);
 
 test("rolls back an earlier release's interrupted apply before re-rendering", async () => {
   const [node, other] = [open("founder"), open("founder")];
@@ -156,7 +160,7 @@ test("re-renders files that the earlier release wrote after a rollback, and keep
   await start(node);
   const expected = node.fake.text(CONFIG);
   const unit = "/etc/systemd/system/k0scontroller.service";
-  const editedUnit = (node.fake.text(unit) ?? "").replace(" --disable-components=update-prober", "");
+  const editedUnit = (node.fake.text(unit) ?? "").replace(" --disable-components=autopilot,update-prober", "");
   await node.fake.files.write(unit, editedUnit, { mode: 0o644 });
   // Simulates an apply by the earlier release, which records a different version.
   const started = node.state.operations.begin({

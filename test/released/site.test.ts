@@ -33,7 +33,11 @@ async function openSite(directory: string) {
   return { directory, operator, open, backupKey, certificate };
 }
 
-const sites = { "0.2.0": await openSite("f788c7af"), "0.2.1": await openSite("bd874e8a/site") };
+const sites = {
+  "0.2.0": await openSite("f788c7af"),
+  "0.2.1": await openSite("bd874e8a/site"),
+  "0.2.2": await openSite("cb540977/site"),
+};
 
 const readDocument = ({ fake }: ReleasedNode): string => fake.text("/etc/corium/config.yaml") ?? "";
 
@@ -41,10 +45,15 @@ describe.each(Object.entries(sites))("a site of %s", (_, { directory, operator, 
   test.each(["c1", "w1"])("%s starts in sync, and its own document changes nothing", async (name) => {
     const node = open(name);
     const readFiles = () => node.fake.paths("/etc").map((path) => [path, node.fake.text(path)]);
-    // The upgrade only gives the API server its key, with which it still writes plain text.
+    // The upgrade only gives the API server its key, with which it still writes plain text, and turns Autopilot off.
     const argument =
       '    extraArgs:\n      encryption-provider-config: "/var/lib/k0s/pki/corium-encryption-off.json"\n';
-    const expected = readFiles().map(([path, text]) => [path, text?.replace(/^(?= {4}sans:$)/m, argument)]);
+    const expected = readFiles().map(([path, text]) => [
+      path,
+      text?.includes(argument) === true
+        ? text
+        : text?.replace(/^(?= {4}sans:$)/m, argument).replace("=update-prober", "=autopilot,update-prober"),
+    ]);
     await start(node);
     expect(readFiles()).toEqual(expected);
     for (const unit of node.fake.unitTable.keys()) await node.fake.systemd.start(unit);
@@ -83,7 +92,9 @@ describe.each(Object.entries(sites))("a site of %s", (_, { directory, operator, 
     expect(backup).toMatchObject({ manifest: { hostname: "c1" }, document: readDocument(open("c1")) });
     expect(backup.files.map(({ path }) => path)).toContain("/etc/corium/secrets/vrrp");
   });
+});
 
+describe.each([sites["0.2.0"], sites["0.2.1"]])("the site in $directory", ({ open }) => {
   test("the upgrade lets the existing StorageClass accept a larger claim", async () => {
     const node = open("c1");
     const readStack = () => node.fake.text("/var/lib/k0s/manifests/corium_volumes/local-path-provisioner.yaml");

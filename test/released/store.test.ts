@@ -23,6 +23,7 @@ test.each([
   ["8d5b85a8", ["n1"]],
   ["f788c7af", ["c1", "w1"]],
   ["bd874e8a", ["c1", undefined]],
+  ["cb540977", ["c1", "w1", "s1"]],
 ])("the store of %s knows its nodes and issues a certificate", async (commit, names) => {
   const operator = openReleasedStore(commit);
   expect(unwrap(await operator.store.nodes()).map(({ name }) => name)).toEqual(names);

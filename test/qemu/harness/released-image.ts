@@ -7,7 +7,7 @@ import { findEarlierReleaseImage, locateImageFiles, type TestImage } from "./ima
 
 /** The first release with cluster files. An upgrade from it crosses the most changes. */
 export const EARLY_RELEASE = "8d5b85a8";
-export const LAST_RELEASE = "bd874e8a";
+export const LAST_RELEASE = "cb540977";
 const repository = join(import.meta.dir, "../../..");
 const getCheckout = (commit: string): string => join(repository, `out/released-${commit}`);
 
