@@ -17,7 +17,7 @@ type Change = Pick<PlannedApply, "running" | "proposal"> & {
 const RETRIES = { intervalMs: 2_000, maxAttempts: 3 };
 const READYZ_TIMEOUT_MS = 10_000;
 
-/** Any start of k0s may upgrade an add-on: one without an exact version, or one whose last attempt failed. */
+/** Any start of k0s may upgrade an add-on: one whose version is not pinned yet, or whose last attempt failed. */
 const mayRunHelm = ({ running, proposal, plan }: Change): boolean =>
   running.volumes !== undefined && running.role !== "worker" && proposal.addons.length > 0 && plan.restarts.length > 0;
 

@@ -3,7 +3,7 @@ import { parse } from "yaml";
 import { getValueAtPath } from "../../config/path.ts";
 import { isMap } from "../merge.ts";
 import { type ChartState, hashChartValues, type HelmRelease, PAUSED_CHART_PREFIX } from "./parse.ts";
-import { isOtherChartVersion } from "./model.ts";
+import { isExactChartVersion, isOtherChartVersion } from "./model.ts";
 import { helmTimeoutMs } from "./pending.ts";
 import { isChartFileName } from "../../config/kubernetes/chart-files.ts";
 import { secretNameFromPath } from "../../config/secrets/secret-files.ts";
@@ -62,8 +62,13 @@ const isSameRelease = (a: HelmRelease | undefined, b: HelmRelease | undefined): 
 const isReconciled = ({ wanted, released }: ChartState): boolean => isSameRelease(wanted, released);
 
 /** Returns true if the Chart's spec already reflects the current configuration and not an earlier one. */
-export const hasConfiguredSpec = (now: ChartState, configured: ConfiguredChartSpec | undefined): boolean =>
-  isSameRelease(now.wanted, configured?.release) && now.values === configured?.values;
+export function hasConfiguredSpec(now: ChartState, configured: ConfiguredChartSpec | undefined): boolean {
+  if (configured === undefined || now.values !== configured.values) return false;
+  const { release } = configured;
+  // The Chart of an add-on without an exact version gets the installed one (pin.ts).
+  const pinned = isExactChartVersion(release.version) ? release.version : (now.released?.version ?? release.version);
+  return isSameRelease(now.wanted, release) || isSameRelease(now.wanted, { ...release, version: pinned });
+}
 
 /** Returns true if the Chart's spec has a version or values that Helm has not released yet. */
 export const isReleaseBehind = ({ wanted, released, hasNewValues }: ChartState): boolean =>

@@ -16,7 +16,7 @@ const CAUSE = "image web:2 cannot be pulled";
 const BROKEN = { version: "2.0.0" };
 
 /** Version 2.0.0 waits 90 s for its image, and the rollback then waits 15 s for the previous pod. */
-async function startCluster(controllers = 1) {
+async function startCluster(controllers = 1, first: object = {}) {
   const k0s = fakeK0s({ slowness: 0 });
   const host = fakeHost({ programs: { k0s: k0s.program }, units: { [UNIT]: { activeState: "inactive" } } });
   const { charts } = k0s;
@@ -63,7 +63,7 @@ async function startCluster(controllers = 1) {
     }
     return watchers.at(-1)?.addons()?.[0];
   };
-  await apply({});
+  await apply(first);
   await watch(1);
   const chartName = () => charts.objects.get("web")?.spec.chartName;
   return { charts, state, attemptsMs, watchers, configure, restart, apply, watch, chartName };
@@ -134,4 +134,28 @@ test("an add-on that a running apply has changed is not reported as released", a
   cluster.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
   cluster.configure({ values: "a: 1\n" });
   expect((await cluster.watch(1))?.state).toBe("pending");
+});
+
+test.each([undefined, "^9"])("an add-on with version %p stays as it is when k0s restarts", async (version) => {
+  const cluster = await startCluster(2, { version });
+  const { spec, status = {} } = cluster.charts.objects.get("web") ?? {};
+  expect(spec?.version).toBe(version);
+  // The fake resolves no range.
+  status["version"] = "9.9.9";
+  await cluster.watch(2);
+  await cluster.restart({ version });
+  expect(await cluster.watch(60)).toEqual({ name: "web", state: "released", namespace: "apps", version: "9.9.9" });
+  expect(await cluster.apply({ version: "9.9.9" })).toBe("released");
+  expect(cluster.charts.releases).toBe(1);
+  expect(await cluster.apply({ version: "10.0.0" })).toBe("released");
+  expect(await cluster.watch(10)).toMatchObject({ state: "released", version: "10.0.0" });
+});
+
+test("an add-on without a version is not pinned while Helm upgrades it", async () => {
+  const cluster = await startCluster(1, { version: undefined });
+  await cluster.restart({ version: undefined });
+  await cluster.watch(4);
+  expect([cluster.charts.pending.size, cluster.charts.objects.get("web")?.spec.version]).toEqual([1, undefined]);
+  await cluster.watch(4);
+  expect([cluster.charts.releases, cluster.charts.objects.get("web")?.spec.version]).toEqual([2, "9.9.9"]);
 });

@@ -52,7 +52,10 @@ async function createWatchedNode(charts: readonly ChartConfig[]) {
 
 describe("the state of add-ons", () => {
   test("reports an add-on that fails to install, and its recovery", async () => {
-    const node = await createWatchedNode([{ name: "web", version: "1.0.0" }, { name: "db" }]);
+    const node = await createWatchedNode([
+      { name: "web", version: "1.0.0" },
+      { name: "db", version: "9.9.9" },
+    ]);
     node.k0s.charts.fails = ({ releaseName }) => (releaseName === "web" ? "no matches for kind" : undefined);
     // The first failure is not reported, because the next attempt may succeed.
     expect((await node.poll())?.filter(({ problem }) => problem !== undefined)).toEqual([]);

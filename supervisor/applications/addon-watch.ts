@@ -21,6 +21,7 @@ import {
 } from "../node/watch/watch-loop.ts";
 import { createRepositoryErrorFilter } from "../../k0s/charts/deployed.ts";
 import { createUpgradeGuard } from "../../k0s/charts/pause.ts";
+import { createVersionPinner } from "../../k0s/charts/pin.ts";
 import { isSameJson } from "../../lib/core/canonical-json.ts";
 import { readWaitingCauses } from "../../k0s/charts/read-waiting.ts";
 
@@ -78,6 +79,7 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
   let suspects: ReadonlySet<string> = new Set();
   const pendingSinceMs = new Map<string, number>();
   const guardUpgrade = createUpgradeGuard(host);
+  const pinVersion = createVersionPinner(host);
   const filterRepositoryErrors = createRepositoryErrorFilter(host);
   /** For each add-on, the time until which k0s is expected to create its Chart. It is 0 once the Chart has existed. */
   let chartDueMs: ReadonlyMap<string, number> = new Map();
@@ -159,6 +161,14 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
       const freed = await clearAbandonedHelmOperation(host, name, chart);
       if (!freed.ok) emit(freed.error.message);
       else if (freed.value) emitEvent("info", `the upgrade of add-on ${name} was interrupted and is being retried`);
+    } else {
+      const pinned = await pinVersion(name, chart);
+      if (!pinned.ok) emit(pinned.error.message);
+      else if (pinned.value !== undefined)
+        emitEvent(
+          "info",
+          `add-on ${name} has no exact version, so it stays at ${pinned.value}; set that as its version`,
+        );
     }
   };
 
