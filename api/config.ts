@@ -194,6 +194,13 @@ export interface TunnelChange {
   readonly publicKey?: string;
 }
 
+/**
+ * How a secret compares with the node's. `former`: the node had this value and has replaced it. `new`: it has never had
+ * it. `different`: it has no record of its earlier values. `stored`: it has the value, but still uses another.
+ * `missing`: it has no such secret.
+ */
+export type SecretComparison = "same" | "new" | "former" | "different" | "stored" | "missing";
+
 export interface ApplyAnswer {
   /**
    * `applied`: the node is not bootstrapped yet and will use this document. `written`: the files are written and take
@@ -248,6 +255,8 @@ export interface ApplyAnswer {
   readonly secrets?: readonly string[];
   /** In a dry run, the names of the secrets that the document reads from files that do not exist on the node. */
   readonly missingSecrets?: readonly string[];
+  /** In a dry run that sends only secrets to a node in service, the result of comparing each, by name. */
+  readonly comparedSecrets?: Readonly<Record<string, SecretComparison>>;
   /**
    * In a dry run before bootstrap, what the installation and the first boot would do on this machine. Also present
    * when a live system accepts a document without `install`.

@@ -32,6 +32,8 @@ interface SecretComparison extends ParsedApply {
   readonly fingerprintKey: string;
 }
 
+export type RecordedSecrets = Pick<SecretComparison, "baseline" | "fingerprintKey">;
+
 interface UsedSecret extends SecretField {
   /** The file from which k0s, containerd or networkd reads the secret. */
   readonly usedIn: string;
@@ -259,11 +261,23 @@ async function readSecretWithoutWaiting(
   return fetched.ok ? ok(fetched.value.get(path)) : fetched;
 }
 
+/** Returns the fingerprints of the secrets that were rendered from this source file and are in use. */
+export async function listFingerprintsInUse(
+  host: Host,
+  running: Document,
+  file: string,
+  recorded: RecordedSecrets,
+): Promise<readonly string[]> {
+  const fields = usedSecrets(running).filter(({ source }) => source?.file === file);
+  const fingerprints = await Promise.all(fields.map((field) => currentFingerprint(host, field, recorded)));
+  return fingerprints.filter((fingerprint) => fingerprint !== undefined);
+}
+
 /** Returns the recorded fingerprint of the secret, or else the fingerprint of the value currently in use. */
 async function currentFingerprint(
   host: Host,
   field: UsedSecret,
-  { baseline, fingerprintKey }: SecretComparison,
+  { baseline, fingerprintKey }: RecordedSecrets,
 ): Promise<string | undefined> {
   const recorded = field.inline === undefined ? baseline.secretFingerprints[field.path] : undefined;
   if (recorded !== undefined) return recorded;

@@ -52,6 +52,8 @@ import {
 import { lintNewOverlayPeers } from "../overlay.ts";
 import { checkNewChartFilesPresent } from "../chart-files.ts";
 import { planSecretEncryptionChange } from "../secret-encryption.ts";
+import { secretNameFromPath } from "../../config/secrets/secret-files.ts";
+import { recordSecretValues } from "../../provision/machine/secret-history.ts";
 
 /** Handles one apply request, from the document's text to the response. A dry run or a refusal leaves no trace. */
 export async function handleApplyRequest(
@@ -221,6 +223,8 @@ async function startApply(dependencies: ApplyDependencies, request: PlannedApply
   const versions = [request.contents.proposal, request.contents.running];
   const remembered = await rememberSecretContent(host, dependencies.paths.stateDir, versions);
   if (!remembered.ok) return refusalFromError(503, remembered.error);
+  const recorded = await recordSecretValues(host, listWrittenSecrets(plan));
+  if (!recorded.ok) return refusalFromError(503, recorded.error);
   const newCa = await readNewCa(dependencies, proposal, plan);
   if ("kind" in newCa) return newCa;
   const planned = { ...request, ...newCa };
@@ -236,6 +240,12 @@ async function startApply(dependencies: ApplyDependencies, request: PlannedApply
     run: async (hold) => withCurrentLeader(dependencies, await runApplyOperation(dependencies, planned, hold)),
   });
 }
+
+const listWrittenSecrets = ({ files }: ApplyPlan): readonly (readonly [name: string, text: string])[] =>
+  files.flatMap(({ action, file }) => {
+    const name = action === "write" ? secretNameFromPath(file.path) : undefined;
+    return name === undefined ? [] : [[name, file.content] as const];
+  });
 
 /** Refreshes the controller list in the response, because the leader may have changed since planning. */
 async function withCurrentLeader({ host, state }: ApplyDependencies, outcome: ApplyOutcome): Promise<ApplyOutcome> {

@@ -48,10 +48,13 @@ describe("enroll", () => {
   const secretsOf = (peer: ScriptedNode): unknown[] =>
     bodies(peer, "/v1/enroll").map((body) => (body as { secrets?: unknown }).secrets);
 
-  test("warns about a file that is still encrypted, without printing it", async () => {
-    const { host, argv } = await setUpUnclaimedNode(() => claimed, { "/safe/pass": "ENC[AES256_GCM,data:hidden]" });
+  test("refuses a file that is still encrypted, without printing it", async () => {
+    const { peer, host, argv } = await setUpUnclaimedNode(() => claimed, {
+      "/safe/pass": "ENC[AES256_GCM,data:hidden]",
+    });
     const { all } = await runCctl(host, [...argv, "--secret", "vrrp=/safe/pass"]);
-    expect(all).toContain("warning: --secret vrrp=FILE: the secret is still encrypted with SOPS");
+    expect(all).toContain("--secret vrrp=FILE: the file is still encrypted with SOPS; nothing was sent");
+    expect(secretsOf(peer)).toEqual([]);
     expect(all).not.toContain("hidden");
   });
 

@@ -12,7 +12,7 @@ import {
   type SecretFileRef,
   validateSecretFile,
 } from "../../config/secrets/secret-files.ts";
-import { findUnfilledSecret } from "../../config/secrets/unfilled-secret.ts";
+import { findEncryption, findUnfilledSecret } from "../../config/secrets/unfilled-secret.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ErrorBody } from "../../api/wire.ts";
@@ -25,6 +25,9 @@ import { askYesNo } from "../shell/confirmation-prompt.ts";
 import { isUnknownBodyField } from "../client/too-old.ts";
 
 export type SecretsByName = Readonly<Record<string, string>>;
+
+/** Encryption makes a file larger than the secret in it. */
+const MAX_ENCRYPTED_BYTES = 16 * MAX_SECRET_BYTES;
 
 export const secretFlagSpec: FlagSpec = {
   name: "secret",
@@ -106,7 +109,7 @@ export async function readSecretFileToSend(
     });
   }
   const unfilled = findUnfilledSecret(read.value);
-  if (read.value.includes("\uFFFD")) {
+  if (read.value.includes("\uFFFD") || findEncryption(read.value) !== undefined) {
     const message = `${label}: the file ${unfilled?.reason ?? "is not text"}; nothing was sent`;
     return fail("secret", message, unfilled && { hint: unfilled.hint });
   }
@@ -125,18 +128,37 @@ export interface SecretSources {
   readonly directory: string | undefined;
 }
 
-/** Returns a secret from `--secret` or from `secrets/` next to the cluster file, or undefined if it is in neither. */
-export async function readSuppliedSecret(
-  context: CctlContext,
-  { explicit, directory }: SecretSources,
-  { name }: Pick<SecretFileRef, "name">,
-): Promise<Result<string | undefined, AppError>> {
-  if (Object.hasOwn(explicit, name)) return ok(explicit[name]);
-  if (directory === undefined) return ok(undefined);
-  const path = join(directory, SECRETS_SUBDIRECTORY_NAME, name);
+export interface SuppliedSecrets {
+  /** Returns a secret from `--secret` or from `secrets/`, or undefined if it is in neither or is still encrypted. */
+  readonly read: ReadSecret;
+  /** Returns the file in `secrets/` that a secret comes from, or undefined if it was passed with `--secret`. */
+  readonly pathOf: (name: string) => string | undefined;
+}
+
+/** Each file is read once, so that all machines get the same value and no warning is repeated. */
+export function openSuppliedSecrets(context: CctlContext, { explicit, directory }: SecretSources): SuppliedSecrets {
+  const known = new Map<string, ReturnType<ReadSecret>>();
+  const pathOf = (name: string): string | undefined =>
+    directory === undefined || Object.hasOwn(explicit, name) ? undefined : adjacentSecretPath(directory, name);
+  const read: ReadSecret = async ({ name }) => {
+    const path = pathOf(name);
+    if (path === undefined) return ok(Object.hasOwn(explicit, name) ? explicit[name] : undefined);
+    if (!known.has(name)) known.set(name, readAdjacentSecret(context, name, path));
+    return known.get(name) ?? ok(undefined);
+  };
+  return { read, pathOf };
+}
+
+async function readAdjacentSecret(context: CctlContext, name: string, path: string): ReturnType<ReadSecret> {
   const stats = await context.files.stat(path);
-  if (!stats.ok) return stats;
-  return stats.value === null ? ok(undefined) : readSecretFileToSend(context, name, path, path);
+  if (!stats.ok || stats.value === null) return stats.ok ? ok(undefined) : stats;
+  const text = await readUserText(context.files, path, { maxBytes: MAX_ENCRYPTED_BYTES });
+  const encryption = text.ok ? findEncryption(text.value) : undefined;
+  if (encryption === undefined) return readSecretFileToSend(context, name, path, path);
+  context.io.err(
+    `cctl: warning: ${path} ${encryption.reason}, so it is neither compared nor sent\n  hint: pass it decrypted with --secret ${name}=FILE\n`,
+  );
+  return ok(undefined);
 }
 
 export type ReadSecret = (file: SecretFileRef) => Promise<Result<string | undefined, AppError>>;

@@ -1,5 +1,6 @@
 /** Reads a document file and validates it with the same code that a node uses, before cctl sends anything. */
 import { dirname } from "node:path";
+import type { Document } from "../../config/document.ts";
 import { type SecretFileRef, listReferencedSecretFiles } from "../../config/secrets/secret-files.ts";
 import { withoutMergeKeys } from "../../config/edit/without-merge-keys.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -15,6 +16,7 @@ import { parseWithEarlierValues } from "../../diff/proposal.ts";
 export interface DocumentFile {
   /** The text to send. It has no merge keys, so that an older node, or one that rolls back, can read it. */
   readonly text: string;
+  readonly document: Document;
   /** `node.name`, when the document has one. */
   readonly name?: string;
   /** `cluster.name`, if the document has a role. A file with only add-ons belongs to no cluster. */
@@ -55,6 +57,7 @@ export async function readValidatedDocument(
   if (!chartFiles.ok) return chartFiles;
   return ok({
     text: text.value,
+    document,
     chartFiles: chartFiles.value,
     secretFiles: listReferencedSecretFiles(document),
     ...(file === "-" ? {} : { directory: dirname(file) }),

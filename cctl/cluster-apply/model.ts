@@ -142,10 +142,12 @@ export interface PlannedMachine extends RenderedMachine {
   readonly answer?: ApplyAnswer;
   /** What a controller changes on this worker's Node. Absent if there is nothing. */
   readonly taints?: readonly KubernetesNodeChange[];
-  /** The secrets that the machine lacks, except for the join token. */
+  /** The secrets that the machine lacks, except for the join token, and the changed ones that it only has to store. */
   readonly secrets: SecretsByName;
-  /** The files with secret content, which a controller in service gets with the change of its add-ons and manifests. */
+  /** Secret content and changed repository passwords, which a controller gets with its add-ons and manifests. */
   readonly contents?: SecretsByName | undefined;
+  /** The changed passwords that the machine gets with its document, by field. */
+  readonly rotate?: SecretsByName;
   /** The reasons for which this machine stops the whole plan. */
   readonly problems: readonly Finding[];
   /** The running document with only the new storage, and the node's plan for it. `answer` covers the other changes. */
@@ -365,6 +367,9 @@ export const planProblem = (code: string, message: string, hint: string, ...more
 });
 
 export const problemFromError = (error: AppError): Finding => ({ severity: "error", path: "", ...flattenError(error) });
+
+export const toRotateField = (rotate: SecretsByName = {}): { readonly rotate?: SecretsByName } =>
+  Object.keys(rotate).length === 0 ? {} : { rotate };
 
 /** Returns the `secrets` field of a request. An older node refuses it even if it is empty. */
 export const toSecretsField = (secrets: SecretsByName = {}): { readonly secrets?: SecretsByName } =>

@@ -71,8 +71,10 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
   const { machines, departures } = plan;
   const accepting = machines.filter((one) => !isRefusing(one));
   const isResetFirst = plan.nextPlan === "reset";
-  const unchanged = accepting.filter(({ action, pending, needsReboot }) =>
-    isResetFirst ? action !== "replace" : action === "none" && pending === undefined && needsReboot !== true,
+  const unchanged = accepting.filter((one) =>
+    isResetFirst
+      ? one.action !== "replace"
+      : one.action === "none" && one.pending === undefined && one.needsReboot !== true && !getsOnlySecrets(one),
   );
   // The ID of a wrong machine would be that of another cluster.
   const label = formatClusterLabel(
@@ -88,7 +90,7 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
       (needsFirstBoot(one) && !isResetFirst) || isRefusing(one) ? [formatMachine(one, plan, paint)] : [],
     ),
     ...listStorageAdditions(plan).map((one) => formatStorage(one, paint)),
-    ...(isResetFirst ? [] : formatChanges(accepting, paint)),
+    ...(isResetFirst ? [] : [...formatChanges(accepting, paint), ...formatSecretChanges(accepting, paint)]),
     ...listApplications(plan).map((one) => formatApplicationPlan(one, paint)),
     unchanged.length === 0
       ? []
@@ -204,6 +206,14 @@ function formatStorage(one: PlannedMachine, paint: Colorizer): readonly string[]
     ...indent(details.map((line) => escapeControlChars(line))),
   ];
 }
+
+const getsOnlySecrets = ({ action, secrets }: PlannedMachine): boolean =>
+  action === "none" && Object.keys(secrets).length > 0;
+
+const formatSecretChanges = (machines: readonly PlannedMachine[], paint: Colorizer): readonly (readonly string[])[] =>
+  [...Map.groupBy(machines.filter(getsOnlySecrets), ({ secrets }) => Object.keys(secrets).join(", "))].map(
+    ([names, group]) => [`${paint(formatNamesAndAddresses(group), "bold")}: change`, `  secrets: ${names}`],
+  );
 
 /** Machines whose plans are the same share one section. */
 function formatChanges(machines: readonly PlannedMachine[], paint: Colorizer): readonly (readonly string[])[] {

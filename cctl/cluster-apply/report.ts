@@ -73,7 +73,7 @@ async function listReportedMachines(
   });
 }
 
-/** The JSON of a plan has neither documents nor secrets. */
+/** The JSON of a plan has neither documents nor the values of secrets. */
 function toMachineJson(one: PlannedMachine): object {
   const { machine, pin, action, trust, answer, problems, status, volumeRestore } = one;
   return {
@@ -84,6 +84,7 @@ function toMachineJson(one: PlannedMachine): object {
     trust: describeTrust(trust),
     action,
     ...(answer === undefined ? {} : { answer }),
+    ...(Object.keys(one.secrets).length > 0 && { secrets: Object.keys(one.secrets) }),
     ...(typeof one.k0s === "object" && { k0s: one.k0s }),
     ...(one.storage && { storage: one.storage.plan }),
     ...(one.bundles && { imageBundles: one.bundles.map(({ name, path }) => ({ name, path })) }),

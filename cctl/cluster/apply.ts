@@ -8,6 +8,8 @@ import type { CctlContext } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
 import { refuseIfChangePending } from "../actions/confirm.ts";
 import { NO_BACKUP_FLAG } from "../cli/no-backup-flag.ts";
+import type { SecretFileRef } from "../../config/secrets/secret-files.ts";
+import { refuseChangedDocumentSecrets } from "../actions/document-secrets.ts";
 import { prepareCopyStep } from "../applications/single-apply.ts";
 import { type PruneRequest, explainPruneRefusal, readPruneRequest, toPruneFields } from "../actions/prune.ts";
 import { requireRecordedTogether } from "../nodes/same-cluster.ts";
@@ -32,6 +34,9 @@ import { runPlan } from "../engine/run-plan.ts";
 import { formatLines } from "../engine/progress.ts";
 
 type PlannedController = NodeChange & ControllerWithStatus;
+
+/** The file's other blocks belong to one node, and are not sent. */
+const isInSharedBlock = ({ field }: SecretFileRef): boolean => /^(?:addons\[|manifests\[|backup\.)/.test(field);
 
 export async function rollOutDocumentToControllers(
   context: CctlContext,
@@ -59,6 +64,10 @@ export async function rollOutDocumentToControllers(
   const planned = await dryRunOnControllers(context, positionals, { ...request.value, body }, document.value);
   if (!planned.ok) return planned;
   const nodes = planned.value;
+  for (const node of nodes) {
+    const current = await refuseChangedDocumentSecrets(context, node, document.value, isInSharedBlock);
+    if (!current.ok) return current;
+  }
   const changed = orderLeaderLast(
     nodes.filter((node) => node.plan.status !== "unchanged" || node.body.secrets !== undefined),
     findLeaderName(nodes),

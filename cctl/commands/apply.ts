@@ -16,6 +16,8 @@ import {
   refuseIfChangePending,
   waitForApplyPendingOrDone,
 } from "../actions/confirm.ts";
+import { lintDocumentSecrets, refuseChangedDocumentSecrets } from "../actions/document-secrets.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
 import { sendFirstDocument } from "../actions/first-document.ts";
 import { type NodeApiWriteOutcome, followOperation, sendWriteWithProgress } from "../shell/follow.ts";
 import {
@@ -160,6 +162,10 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     const noPendingChange = await refuseIfChangePending(client.value);
     if (!noPendingChange.ok) return noPendingChange;
   }
+  const node = { client: client.value, plan: firstPlan.value.json };
+  const isImplicit = ({ name }: { readonly name: string }): boolean => !Object.hasOwn(explicit.value, name);
+  const current = localDocument && (await refuseChangedDocumentSecrets(context, node, localDocument.value, isImplicit));
+  if (current?.ok === false) return current;
   const charts = selectChartFilesToSend(localDocument?.value.chartFiles ?? [], missingSecrets);
   if (!charts.ok) return charts;
   // Only secrets that the local document references are sent, so a node cannot request any other file.
@@ -357,9 +363,12 @@ async function diff(context: CctlContext, args: ParsedArguments): Promise<Result
     const error = explainPruneRefusal(planned.error, client.value, { command: formatApplyCommand(args), prune: [] });
     return err(explainIfTunnelsUnsupported(error, client.value));
   }
-  printResponse(context, planned.value, (answer) => formatApplyPlan(answer, client.value.label, context.paint));
   const plan = planned.value.json;
+  const secrets = await lintDocumentSecrets(context, { client: client.value, plan }, document.value);
+  if (!secrets.ok) return secrets;
+  printResponse(context, planned.value, (answer) => formatApplyPlan(answer, client.value.label, context.paint));
+  for (const finding of secrets.value) context.io.err(`${formatFinding({ ...finding, severity: "warning" })}\n`);
   const isSame =
     plan.status === "unchanged" && plan.kubernetesNode === undefined && findChangedSecretWarnings(plan).length === 0;
-  return ok(isSame ? cctlExitCodes.done : cctlExitCodes.notWished);
+  return ok(isSame && secrets.value.length === 0 ? cctlExitCodes.done : cctlExitCodes.notWished);
 }

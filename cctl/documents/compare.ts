@@ -11,8 +11,10 @@ import { ok } from "../../lib/core/result.ts";
 import { readUnverifiedRole } from "../../lib/pki/verify.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { listSecretContentFiles } from "../../config/secrets/secret-files.ts";
-import { findEncryption } from "../../config/secrets/unfilled-secret.ts";
-import { readSecrets, readSuppliedSecret, type SecretsByName } from "../actions/secrets.ts";
+import { isSecretContentField } from "../../config/secrets/secret-content.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
+import { describeSecretSource, findChangedSecrets, listComparedSecretFiles } from "../actions/changed-secrets.ts";
+import { openSuppliedSecrets, readSecrets, type SecretsByName, type SuppliedSecrets } from "../actions/secrets.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type ClusterMember, type Known, type LiveNode, listMembers, runsControlPlane } from "../engine/model.ts";
 import { readClusterState } from "../engine/snapshot.ts";
@@ -73,14 +75,17 @@ export async function compareClusterFile(
   if (!rendered.ok) for (const { result } of readable) result.error = rendered.error;
   else {
     const runsPods = canRunPods(rendered.value);
+    const directory = file.path === "-" ? undefined : dirname(file.path);
+    const supplied = openSuppliedSecrets(context, { explicit: {}, directory });
     await mapConcurrently(rendered.value, async (one) => {
       const paths = listChangedPaths(one);
       if (!isAdmin) addUnconfirmedPaths(one.result, paths);
       else if (isThorough || paths.length > 0) {
-        const contents = await readLocalContents(context, file, one);
+        const contents = await readSecrets(listSecretContentFiles(one.document), supplied.read);
         if (contents.ok) await addDryRun(one, paths, contents.value);
         else one.result.error = contents.error;
       }
+      if (isThorough) await addChangedSecrets(context, one, { supplied, isAdmin });
       one.result.differences.push(...listNotInForce(one, runsPods));
     });
   }
@@ -160,17 +165,23 @@ function addUnconfirmedPaths({ differences, notCompared }: MachineComparison, pa
     );
 }
 
-/** A file that is still encrypted, as in a Git checkout, gets a warning and is left out. */
-function readLocalContents(
-  context: CctlContext,
-  { path }: ClusterFileNodes,
-  { document }: RenderedDocument,
-): Promise<Known<SecretsByName>> {
-  const sources = { explicit: {}, directory: path === "-" ? undefined : dirname(path) };
-  return readSecrets(listSecretContentFiles(document), async (file) => {
-    const read = await readSuppliedSecret(context, sources, file);
-    return read.ok && findEncryption(read.value ?? "") !== undefined ? ok(undefined) : read;
-  });
+/** Compares the secret files other than secret content, which is part of the document's dry run. */
+async function addChangedSecrets(
+  { io }: CctlContext,
+  { client, document, result }: ComparedMachine & RenderedDocument,
+  { supplied, isAdmin }: { readonly supplied: SuppliedSecrets; readonly isAdmin: boolean },
+): Promise<void> {
+  if (!isAdmin) {
+    const local = await readSecrets(listComparedSecretFiles(document), supplied.read);
+    if (local.ok) result.notCompared.push(...Object.keys(local.value).flatMap((name) => supplied.pathOf(name) ?? []));
+    else result.error ??= local.error;
+    return;
+  }
+  const files = listComparedSecretFiles(document, (field) => !isSecretContentField(field));
+  const compared = await findChangedSecrets(client, files, supplied);
+  if (!compared.ok) return void (result.error ??= compared.error);
+  result.differences.push(...compared.value.changed.map(describeSecretSource));
+  for (const warning of compared.value.warnings) io.err(`${result.label}: ${formatFinding(warning)}\n`);
 }
 
 async function addDryRun(

@@ -70,17 +70,20 @@ export interface SecretFileRef {
   readonly field: string;
 }
 
+function listSources(document: Document): readonly { readonly path: string; readonly source?: SecretSource }[] {
+  const operatorCA = document.api?.operatorCAFrom;
+  return [
+    ...listSecretFields(document),
+    ...(operatorCA === undefined ? [] : [{ path: "api.operatorCAFrom", source: operatorCA }]),
+  ];
+}
+
 /** Returns the files in the secrets directory that a document references, without duplicates. */
 export function listReferencedSecretFiles(
   document: Document,
   isWanted = (_field: string) => true,
 ): readonly SecretFileRef[] {
-  const operatorCA = document.api?.operatorCAFrom;
-  const sources: readonly { readonly path: string; readonly source?: SecretSource }[] = [
-    ...listSecretFields(document),
-    ...(operatorCA === undefined ? [] : [{ path: "api.operatorCAFrom", source: operatorCA }]),
-  ];
-  const files = sources.flatMap(({ path, source }) =>
+  const files = listSources(document).flatMap(({ path, source }) =>
     [source?.file, source?.authFile].flatMap((file) => {
       const name = file === undefined ? undefined : secretNameFromPath(file);
       return name === undefined || !isWanted(path) ? [] : [{ name, field: path }];
@@ -88,6 +91,13 @@ export function listReferencedSecretFiles(
   );
   return files.filter(({ name }, at) => files.findIndex((other) => other.name === name) === at);
 }
+
+/** Returns the fields that read this file. It is `authFile` for a file that only holds the token for a field's URL. */
+export const listFieldsOfSecretFile = (document: Document, name: string): readonly string[] =>
+  listSources(document).flatMap(({ path, source }) => [
+    ...(source?.file === secretFilePath(name) ? [path] : []),
+    ...(source?.authFile === secretFilePath(name) ? ["authFile"] : []),
+  ]);
 
 /** Returns the files that hold the document's secret manifests and values. */
 export const listSecretContentFiles = (document: Document): readonly SecretFileRef[] =>

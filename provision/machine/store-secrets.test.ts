@@ -37,7 +37,7 @@ test("stores all secrets of a change or none after a power loss at any write", a
     const current = await snapshotSecrets(host, ["a", "b"]);
     const found = JSON.stringify(current.ok ? current.value : current.error);
     expect([JSON.stringify(old), JSON.stringify(change)]).toContain(found);
-    expect(host.paths("/etc/corium/secrets/.")).toEqual([]);
+    expect(host.paths("/etc/corium/secrets/.")).toEqual([secretFile(".history")]);
     seen.add(found);
   }
   expect(seen.size).toBe(2);

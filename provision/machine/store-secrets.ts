@@ -14,6 +14,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { isChartFileName } from "../../config/kubernetes/chart-files.ts";
+import { recordSecretValues } from "./secret-history.ts";
 
 /** New secret values by name. `null` removes the secret. */
 export type SecretChange = Readonly<Record<string, string | null>>;
@@ -27,6 +28,13 @@ const MODE = { mode: 0o600 } as const;
 type Files = Pick<Host, "files">;
 
 export async function storeSecrets(host: Files, change: SecretChange): Promise<Result<void, AppError>> {
+  const values = Object.entries(change).flatMap(([name, text]) => (text === null ? [] : [[name, text] as const]));
+  const recorded = await recordSecretValues(host, values);
+  return recorded.ok ? restoreSecrets(host, change) : recorded;
+}
+
+/** Writes secrets without counting them as a rotation, as is right for those from `snapshotSecrets`. */
+export async function restoreSecrets(host: Files, change: SecretChange): Promise<Result<void, AppError>> {
   const count = Object.keys(change).length;
   if (count === 0) return ok(undefined);
   const created = await host.files.mkdir(NODE_SECRETS_DIRECTORY, { mode: 0o700 });

@@ -42,7 +42,7 @@ describe("secret files that a document references", () => {
     expect(answer.status).toBe(200);
     expect([api.fake.text(VRRP), api.fake.node(VRRP)?.mode]).toEqual(["harbour1", 0o600]);
     const writes = api.fake.calls.filter((call) => call.startsWith("files.write /etc/corium/"));
-    expect(writes).toEqual([`files.write ${VRRP}`, `files.write ${CONFIG}`]);
+    expect(writes).toEqual(["/etc/corium/secrets/.history", VRRP, CONFIG].map((path) => `files.write ${path}`));
     expect(answer.text + recordedOutput(api)).not.toContain("harbour1");
   });
 

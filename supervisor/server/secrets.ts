@@ -12,7 +12,12 @@ import {
 } from "../../config/secrets/secret-files.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
-import { findMissingSecrets, snapshotSecrets, storeSecrets } from "../../provision/machine/store-secrets.ts";
+import {
+  findMissingSecrets,
+  restoreSecrets,
+  snapshotSecrets,
+  storeSecrets,
+} from "../../provision/machine/store-secrets.ts";
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { isProvisioning } from "./accept-document.ts";
 import { isSecretContentField } from "../../config/secrets/secret-content.ts";
@@ -24,6 +29,10 @@ import { isChartFileName, listChartFiles } from "../../config/kubernetes/chart-f
 import { pruneChartFiles } from "../../apply/chart-files.ts";
 import { bodyErrorResponse } from "./body.ts";
 import { MAX_DOCUMENT_BODY_BYTES } from "./route.ts";
+import { compareSecrets } from "../../apply/compare-secrets.ts";
+import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 
 export const requestSecretsSchema = z.record(z.string(), z.string()).meta({
   description: `Secrets by name. Each is stored as a file under ${NODE_SECRETS_DIRECTORY} for the document to refer to, and is never returned by the API, except for the VRRP password. An add-on's chart file is sent in base64 as chart-HASH.tgz, where HASH is the first 32 digits of its SHA-256.`,
@@ -85,7 +94,10 @@ export async function storeSecretsWithoutDocument(
   const { host, state, bootstrap } = services;
   const names = Object.keys(secrets);
   const answer = { fields: [], restarted: [], files: [], consequences: [], warnings: [], secrets: names };
-  if (isDryRun) return { ...answer, status: "planned" };
+  if (isDryRun) {
+    const compared = await compareWithSecretsInUse(services, secrets);
+    return compared.ok ? { ...answer, ...compared.value, status: "planned" } : storeFailed(compared.error);
+  }
   // The installer may already have copied the secrets to the disk.
   if (services.install !== undefined && (await isProvisioning(services))) {
     const error = "the installation is running; send the secrets after the node has rebooted from its disk";
@@ -103,6 +115,22 @@ export async function storeSecretsWithoutDocument(
       reason: "bootstrap",
     },
   );
+}
+
+async function compareWithSecretsInUse(
+  { host, state, config }: ApiServices,
+  secrets: Secrets,
+): Promise<Result<Pick<ApplyAnswer, "comparedSecrets">, AppError>> {
+  const baseline = state.baseline.get();
+  if (baseline === undefined) return ok({});
+  const node = {
+    baseline,
+    running: config.parse(baseline.document.text, NOW_MS_FOR_APPLIED_DOCUMENT).document,
+    fingerprintKey: ensureFingerprintKey(state.meta, host.random),
+    operatorCA: state.claim.get()?.operatorCA,
+  };
+  const compared = await compareSecrets(host, node, secrets);
+  return compared.ok ? ok({ comparedSecrets: compared.value }) : compared;
 }
 
 /** Stores the secrets before the apply reads them, and restores the previous ones if the apply is refused. */
@@ -127,7 +155,7 @@ export async function storeSecretsAndApply(
   if (outcome.kind === "answer") return { ...outcome, answer: { ...outcome.answer, secrets: Object.keys(secrets) } };
   // A failure after the document was recorded, such as Helm's, leaves the node running with these secrets.
   if (state.baseline.get()?.document.id !== documentId) return outcome;
-  const restored = await storeSecrets(host, before.value);
+  const restored = await restoreSecrets(host, before.value);
   return restored.ok ? outcome : storeFailed(restored.error);
 }
 

@@ -1,4 +1,5 @@
 /** The model's routes for a machine's document. The real parser and the real comparison of documents decide. */
+import type { SecretComparison } from "../../api/config.ts";
 import type { ApplyAnswer, ApplyBody, ConfigAnswer } from "../../api/wire.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { listReferencedSecretFiles } from "../../config/secrets/secret-files.ts";
@@ -48,6 +49,14 @@ const listMissingSecrets = ({ machine, body }: ModelRequest<ApplyBody>, { docume
     name === "join-token" || machine.secrets.has(name) || body.secrets?.[name] !== undefined ? [] : name,
   );
 
+const compareSecrets = ({ machine: { secrets }, body }: ModelRequest<ApplyBody>): Record<string, SecretComparison> =>
+  Object.fromEntries(
+    Object.entries(body.secrets ?? {}).map(([name, value]) => [
+      name,
+      secrets.has(name) ? (secrets.get(name) === value ? "same" : "new") : "missing",
+    ]),
+  );
+
 function storeSecrets({ machine, body }: ModelRequest<ApplyBody>): void {
   for (const [name, value] of Object.entries(body.secrets ?? {})) machine.secrets.set(name, value);
 }
@@ -58,6 +67,8 @@ export async function postConfig(request: ModelRequest<ApplyBody>): Promise<Repl
   if (etag !== undefined && etag !== "*" && etag !== (stored && etagOf(stored)))
     return refuse("changed-in-between", "the document has changed", 412);
   if (body.document === undefined && body.blocks === undefined) {
+    if (isDryRun)
+      return reply<ApplyAnswer>({ ...NO_CHANGES, status: "planned", comparedSecrets: compareSecrets(request) });
     storeSecrets(request);
     noteRequest(request, machine.isInService ? "secrets sent" : "token sent");
     if (machine.isInService) noteOutcome(request, "secrets stored");

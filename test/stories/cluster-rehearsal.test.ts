@@ -178,10 +178,8 @@ test("rehearses the newest backup with the files of all machines, and leaves the
     cluster: { name: "shop-rehearsal" },
     images: [{ name: "shop" }, { name: "till" }],
   });
-  expect(spare.machine.paths("/etc/corium/secrets/").map((path) => spare.machine.text(path))).toEqual([
-    "hunter2",
-    "the new s3 key",
-  ]);
+  const secrets = spare.machine.paths("/etc/corium/secrets/").filter((path) => !path.endsWith("/.history"));
+  expect(secrets.map((path) => spare.machine.text(path))).toEqual(["hunter2", "the new s3 key"]);
 });
 
 test("claims a machine that runs from boot media, and installs it on its largest blank disk, with one question", async () => {

@@ -121,8 +121,8 @@ test("a file that changes on one controller is reported, and is neither used nor
   const { machine, state, services } = site.node("c1");
   machine.put(CLUSTER_CA_KEY_PATH, "key");
   machine.put("/etc/corium/secrets/values", "login: walrus-3\n");
-  site.operator.put("c1.yaml", state.baseline.get()?.document.text ?? "");
-  expect((await run("apply c1 --file c1.yaml --dry-run")).all).toContain("is not applied: all controllers");
+  site.operator.put("nodes/c1.yaml", state.baseline.get()?.document.text ?? "");
+  expect((await run("apply c1 --file nodes/c1.yaml --dry-run")).all).toContain("is not applied: all controllers");
   const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs });
   const renderVersion = RENDER_VERSION + 1;
   const before = machine.text("/etc/k0s/k0s.yaml");

@@ -15,7 +15,7 @@ import { planNodeMove } from "../../actions/move-node.ts";
 import { toPruneFields } from "../../actions/prune.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
-import { type ReadSecret, readSecrets } from "../../actions/secrets.ts";
+import { type ReadSecret, type SuppliedSecrets, readSecrets } from "../../actions/secrets.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
 import {
   type ApplyRequest,
@@ -23,6 +23,7 @@ import {
   type RenderedMachine,
   isNamedIn,
   problemFromError,
+  toRotateField,
   toSecretsField,
 } from "../model.ts";
 import { findReachableEndpoint, toGrowFields } from "../plan/grow.ts";
@@ -39,18 +40,22 @@ import { type StorageEdit, listNewStorage, requireStorageFlag, splitStorageEdit 
 import { toTunnelFields } from "../plan/tunnel.ts";
 import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
 import { toEarlierValuesHeader } from "../plan/deferred-errors.ts";
+import { type SecretChanges, findSecretChanges, withSecretChanges } from "./changed-secrets.ts";
 
 /** Returns an error only if a request or reading a secret fails. A node's refusal is returned in its `problems`. */
 export async function dryRunMachines(
   machines: readonly RenderedMachine[],
   facts: ClusterFacts,
   readSecret: ReadSecret,
+  supplied: SuppliedSecrets,
 ): Promise<Known<readonly PlannedMachine[]>> {
   const [{ request }, endpoint] = [facts, findReachableEndpoint(machines)];
   const dryRunMachine = async (one: RenderedMachine): Promise<Known<PlannedMachine>> => {
-    const tried = await dryRunDocument(one, readSecret, request, endpoint);
+    const changes = await findSecretChanges(one, machines, supplied, request);
+    if (!changes.ok) return changes;
+    const tried = await dryRunDocument(one, { readSecret, changes: changes.value }, request, endpoint);
     if (!tried.ok) return tried;
-    const planned = planFromDryRun(one, tried.value, request, endpoint);
+    const planned = withSecretChanges(planFromDryRun(one, tried.value, request, endpoint), changes.value);
     if (!one.status.bootstrapped) return ok(planned);
     if (!isNamedIn(request.replace, one.machine))
       return request.movesAll ? ok(planned) : dryRunMove(planned, tried.value, request);
@@ -88,7 +93,7 @@ function toInterfaceHeader({ machine }: RenderedMachine): Readonly<Record<string
 
 async function dryRunDocument(
   one: RenderedMachine,
-  readSecret: ReadSecret,
+  { readSecret, changes }: { readonly readSecret: ReadSecret; readonly changes: SecretChanges },
   request: ApplyRequest,
   endpoint: string | undefined,
 ): Promise<Known<DryRun>> {
@@ -97,16 +102,18 @@ async function dryRunDocument(
     document: text,
     ...toGrowFields(one, endpoint, request),
     ...toTunnelFields(one, request),
+    ...toRotateField(changes.rotate),
     ...(runsControlPlane(one) && { coordinated: true, ...toPruneFields(request.prune) }),
     ...(request.acknowledgesPatch && { acknowledge: true }),
   };
   const files = listSecretFiles(one);
-  // A node in service gets only the secrets that it lacks. A new machine may hold a secret of an earlier attempt, so it
+  // A node in service gets only the secrets that it lacks or that changed. A new machine may hold a secret of an earlier attempt, so it
   // gets every secret that is at hand, and needs only one dry run, which probes the network for several seconds.
   // Secret content is always sent, because only the node can tell whether it has changed.
-  const contents = await readSecrets(status.bootstrapped ? listSecretContentFiles(one.document) : [], readSecret);
-  if (!contents.ok) return contents;
-  const withContents = { ...body, ...toSecretsField(contents.value) };
+  const local = await readSecrets(status.bootstrapped ? listSecretContentFiles(one.document) : [], readSecret);
+  if (!local.ok) return local;
+  const contents = { ...local.value, ...changes.shared };
+  const withContents = { ...body, ...toSecretsField({ ...changes.stored, ...contents }) };
   const first = status.bootstrapped ? await client.post("/v1/config?dryRun=true", withContents) : undefined;
   const missing = first === undefined ? files : filterMissingSecrets(files, first);
   // A VRRP password that an earlier attempt to grow has left on the node may not be the one for the new controllers.
@@ -114,18 +121,18 @@ async function dryRunDocument(
     missing.includes(file) || (body.grow !== undefined && file.field.startsWith("ha."));
   const read = await readSecrets(files.filter(isSent), readSecret);
   if (!read.ok) return read;
-  const secrets = read.value;
+  const secrets = { ...changes.stored, ...read.value };
   const headers = {
     ...toInterfaceHeader(one),
     ...toEarlierValuesHeader(one),
     ...toK0sConsentHeader(request.k0sConsent),
   };
   const response =
-    first !== undefined && Object.keys(secrets).length === 0
+    first !== undefined && Object.keys(read.value).length === 0
       ? first
-      : await client.post("/v1/config?dryRun=true", { ...body, secrets: { ...contents.value, ...secrets } }, headers);
+      : await client.post("/v1/config?dryRun=true", { ...body, secrets: { ...contents, ...secrets } }, headers);
   if (!response.ok && isRequestFailure(response.error)) return response;
-  return ok({ response, secrets, contents: contents.value, missing: filterMissingSecrets(files, first ?? response) });
+  return ok({ response, secrets, contents, missing: filterMissingSecrets(files, first ?? response) });
 }
 
 async function dryRunMove(one: PlannedMachine, dryRun: DryRun, request: ApplyRequest): Promise<Known<PlannedMachine>> {

@@ -2,7 +2,12 @@
 import { isChartFileName, listChartFiles } from "../../../config/kubernetes/chart-files.ts";
 import { type AppError, fail, hasErrorCode } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
-import { type ReadSecret, type SecretsByName, readSuppliedSecret } from "../../actions/secrets.ts";
+import {
+  type ReadSecret,
+  type SecretsByName,
+  type SuppliedSecrets,
+  openSuppliedSecrets,
+} from "../../actions/secrets.ts";
 import { readLocalChartFiles } from "../../cli/chart-files.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { isUnknownRoute } from "../../client/too-old.ts";
@@ -20,12 +25,20 @@ import type { ApplySession } from "../session.ts";
 const PASSWORD_ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._";
 const PASSWORD_LENGTH = 8;
 
-/** Returns the function that reads the secrets of this run, and the VRRP password that new controllers get. */
+interface SecretReader {
+  /** Reads a secret for a machine that lacks it. */
+  readonly read: ReadSecret;
+  /** The operator's own files, which are compared with the machines'. */
+  readonly supplied: SuppliedSecrets;
+  /** The password that new controllers get. */
+  readonly vrrpPassword: string | undefined;
+}
+
 export async function openSecretReader(
   { context, record, request, secretSources: sources }: ApplySession,
   machines: readonly RenderedMachine[],
   { founder }: Pick<ClusterSnapshot, "founder">,
-): Promise<Result<{ readonly read: ReadSecret; readonly vrrpPassword: string | undefined }, AppError>> {
+): Promise<Result<SecretReader, AppError>> {
   // All controllers have the same add-ons.
   const named = new Map(machines.flatMap(({ document }) => listChartFiles(document)).map((file) => [file.field, file]));
   const charts = await readLocalChartFiles(context, [...named.values()], sources.directory);
@@ -45,14 +58,15 @@ export async function openSecretReader(
     hasNewVipController && (founder !== undefined || getsFirstVip)
       ? (record.get().vrrpPassword ?? generateVrrpPassword(context))
       : undefined;
+  const supplied = openSuppliedSecrets(context, sources);
   const read: ReadSecret = async (file) => {
     if (isChartFileName(file.name)) return ok(charts.value.find(({ name }) => name === file.name)?.text);
     const isVrrp = file.field.startsWith("ha.");
     if (isVrrp && inUse !== undefined) return ok(inUse);
-    const supplied = await readSuppliedSecret(context, sources, file);
-    return supplied.ok && isVrrp ? ok(supplied.value ?? generated) : supplied;
+    const text = await supplied.read(file);
+    return text.ok && isVrrp ? ok(text.value ?? generated) : text;
   };
-  return ok({ read, vrrpPassword: inUse ?? generated });
+  return ok({ read, supplied, vrrpPassword: inUse ?? generated });
 }
 
 /** A secret that the operator supplies is newer than the one in a backup. */

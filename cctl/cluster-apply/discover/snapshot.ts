@@ -61,7 +61,7 @@ async function inspectCluster(
 
   const isUnfinished = rendered.value.some((one) => keepsItsDocument(one) && one.current?.text !== one.text);
   const readSecret = withBackedUpSecrets(read, backups.value.restore?.backup.secrets);
-  const tried = await dryRunMachines(rendered.value, { ...facts, isUnfinished }, readSecret);
+  const tried = await dryRunMachines(rendered.value, { ...facts, isUnfinished }, readSecret, secrets.value.supplied);
   const moved = tried.ok && request.movesAll ? await dryRunMoveAll(tried.value, request) : tried;
   const supplied = moved.ok ? await findImageBundles(session, moved.value) : moved;
   if (!supplied.ok) return supplied;

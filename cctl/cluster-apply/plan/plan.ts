@@ -16,6 +16,7 @@ import {
   leavesChangesToNextPlan,
   needsFirstBoot,
   problemFromError,
+  toRotateField,
   toSecretsField,
 } from "../model.ts";
 import { lintConflicts } from "./conflicts.ts";
@@ -162,7 +163,7 @@ function backUpCluster(snapshot: ClusterSnapshot): ApplyPhase {
 
 function storeSecrets({ machines }: ClusterSnapshot): ApplyPhase {
   const nodes = machines.filter(({ status, secrets }) => status.bootstrapped && Object.keys(secrets).length > 0);
-  return { kind: "store-secrets", nodes, stops: [], steps: [`store the missing secrets on ${formatLabels(nodes)}`] };
+  return { kind: "store-secrets", nodes, stops: [], steps: [`store the new secrets on ${formatLabels(nodes)}`] };
 }
 
 /** A machine that runs from boot media gets its bundles later, once it is installed. */
@@ -249,6 +250,7 @@ function changeDocuments(snapshot: ClusterSnapshot, interim?: InterimDocuments):
   const all = toNodeChanges(snapshot, changed, (one) => ({
     document: interim?.get(one) ?? one.text,
     ...toTunnelFields(one, request),
+    ...toRotateField(one.rotate),
   }));
   const holdsVip = ({ status }: NodeChange): number => Number(status.ha?.holder === true);
   const controllers = all.filter(runsControlPlane).toSorted((a, b) => holdsVip(a) - holdsVip(b));
