@@ -2,6 +2,7 @@
  * API types for joining the cluster, cordoning and draining nodes, and managing volume keys. Import them through
  * wire.ts.
  */
+import type { ErasedVolume } from "./volume-backup.ts";
 
 /** The result of removing unfinished joins from etcd. */
 export interface FreeMemberAnswer {
@@ -89,6 +90,8 @@ export interface RemoveAddonAnswer {
   readonly status: "planned" | "removing";
   /** One sentence per PersistentVolumeClaim of the Helm release, saying what will happen to its data. */
   readonly volumes: readonly string[];
+  /** The volumes whose data is deleted with the add-on. Absent on older releases. */
+  readonly erasedVolumes?: readonly ErasedVolume[];
   readonly steps: readonly { readonly id: string; readonly title: string }[];
   readonly consequences: readonly string[];
   /** An opaque token. Send it with the next request to execute exactly this plan. */

@@ -67,6 +67,8 @@ export interface RivalMachines {
 export interface VolumeBackupStatus {
   /** In UTC unless it names a zone. Absent if the node's document does not back up volumes. */
   readonly schedule?: string;
+  /** Present with `schedule`, except on older nodes. */
+  readonly makesSafetyCopies?: true;
   /** When the backup after the last one is due. This time may be in the past. Absent on older nodes. */
   readonly due?: string;
   /** The node's repository in restic's notation, once it exists. */
@@ -123,6 +125,22 @@ export interface VolumeCopySelection {
   readonly paths: readonly string[];
   /** The earlier snapshots that must not expire. They and the new ones are kept until the next copy omits them. */
   readonly held: readonly string[];
+  /**
+   * Makes safety copies, which a restore takes only by their ID. They hold the snapshots in `held` for seven days, and
+   * release none that an earlier copy holds.
+   */
+  readonly isSafety?: boolean | undefined;
+}
+
+/** A volume or named directory whose data a plan erases. */
+export interface ErasedVolume {
+  /** `NAMESPACE/CLAIM`, or an entry of `backup.volumes.directories`. */
+  readonly name: string;
+  readonly path?: string;
+  /** The Kubernetes Node that has it. Absent in the plan of a reset. */
+  readonly node?: string;
+  /** Why no copy can be made, or why a copy would be erased too. */
+  readonly obstacle?: string;
 }
 
 export interface VolumeBackupStarted {

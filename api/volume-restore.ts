@@ -72,6 +72,8 @@ export interface VolumeSnapshot {
   readonly isSparse?: boolean;
   /** True if the directory had never had a file. Such a copy is used only if there is no other. */
   readonly isEmpty?: boolean;
+  /** True if the copy was made before a command erased the volume. It is restored only by its ID. */
+  readonly isSafetyCopy?: boolean;
   readonly consistency: "live" | "paused";
   readonly clusterId?: string;
   /** True if another cluster of the same name made the copy. */

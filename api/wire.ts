@@ -2,6 +2,7 @@
  * Gathers the REST API's request and response types, which the server and cctl share, and defines those of errors and of
  * single actions on a node. Times are ISO 8601 in UTC.
  */
+import type { ErasedVolume } from "./volume-backup.ts";
 import type { ErrorCode } from "../lib/core/error-code.ts";
 import type { Disk } from "../lib/core/disk.ts";
 import type { Finding } from "../lib/core/finding.ts";
@@ -65,6 +66,8 @@ export interface ResetBody {
   /** The node's hostname, typed by the user as confirmation. Not required with dryRun. */
   readonly confirm?: string;
   readonly wipeDisks?: boolean;
+  /** Also erases the volumes on the system disk. Older releases reject this field. */
+  readonly wipeVolumes?: boolean;
   readonly destroyCluster?: boolean;
   readonly clone?: boolean;
   /** Keeps the claim, the API key pair and the revocations where possible. Older releases reject this field. */
@@ -79,6 +82,8 @@ export interface ResetAnswer {
    * unclaimed, even if `keepClaim` was requested. Absent on older releases.
    */
   readonly keepsClaim?: boolean;
+  /** The volumes and named directories among `erased`. Absent on older releases. */
+  readonly erasedVolumes?: readonly ErasedVolume[];
   /** Human-readable descriptions of what the reset erases. `kept`, `left` and `skipped` have the same form. */
   readonly erased: readonly string[];
   readonly kept: readonly string[];

@@ -32,10 +32,16 @@ export async function resetNode(
   return followed.ok ? ok(answer) : followed;
 }
 
-/** Replaces an older node's "unrecognized key" error for `keepClaim` with `too-old`. Other errors stay as they are. */
+const NEWER_ABILITIES = {
+  keepClaim: "keep its claim through a reset",
+  wipeVolumes: "erase the volumes on its system disk",
+};
+
+/** Replaces an older node's "unrecognized key" error for a newer field with `too-old`. Other errors stay as they are. */
 export function explainResetRefusal(error: AppError, client: NodeClient): AppError {
-  if (!isUnknownBodyField(error, "keepClaim")) return error;
-  return appError("too-old", `${client.label} runs an older release that cannot keep its claim through a reset`, {
+  const ability = Object.entries(NEWER_ABILITIES).find(([field]) => isUnknownBodyField(error, field))?.[1];
+  if (ability === undefined) return error;
+  return appError("too-old", `${client.label} runs an older release that cannot ${ability}`, {
     hint: `upgrade it first: cctl upgrade ${client.name} BUNDLE`,
     ...(error.refusal && { refusal: error.refusal }),
   });

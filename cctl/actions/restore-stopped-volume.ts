@@ -12,7 +12,10 @@ import { createProgressLine, followOperation, listOperations } from "../shell/fo
 const UNMOUNT_LIMIT_MINUTES = 3;
 
 /** The restore of an interrupted run goes on without cctl. Its outcome does not matter, because another one follows. */
-async function waitForEarlierRestore(context: CctlContext, client: NodeClient): Promise<Result<unknown, AppError>> {
+export async function waitForEarlierRestore(
+  context: CctlContext,
+  client: NodeClient,
+): Promise<Result<unknown, AppError>> {
   const listed = await listOperations(client);
   if (!listed.ok) return listed;
   const running = listed.value.find(({ kind, phase }) => kind === "volume-restore" && !isOperationFinished(phase));

@@ -1,8 +1,8 @@
 /** Starts a backup, a copy or a check of a node's volumes, and waits for it. */
 import type { VolumeBackupAnswer, VolumeBackupBody, VolumeCopySelection } from "../../api/volume-backup.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { ok, type Result } from "../../lib/core/result.ts";
-import { choosePauseMs } from "../../lib/wait/poll.ts";
+import { collectResults, ok, type Result } from "../../lib/core/result.ts";
+import { choosePauseMs, pollUntil } from "../../lib/wait/poll.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
 import { createProgressLine, MAX_NODE_POLL_INTERVAL_MS } from "../shell/follow.ts";
@@ -12,6 +12,9 @@ import { explainTooOld, isUnknownRoute } from "../client/too-old.ts";
 
 type Task = VolumeBackupBody["task"];
 type TaskResult = Promise<Result<VolumeBackupAnswer, AppError>>;
+
+/** After this long, the node's refusal of a second task ends the wait. */
+const BUSY_WAIT = { intervalMs: 2_000, timeoutMs: 30 * 60_000 } as const;
 
 export const explainMissingRoute = (client: NodeClient, error: AppError): Result<never, AppError> =>
   explainTooOld(error, `the release on ${client.label} has no volumes`, "upgrade the node with `cctl upgrade`");
@@ -30,6 +33,44 @@ export async function runVolumeTaskOnNode(
   const onPoll = (isResponding: boolean): void =>
     show(isResponding ? activity : `waiting for ${client.label} to respond again`);
   return waitForTask(context, client, { task, id: started.value.json.id, onPoll }).finally(() => show(undefined));
+}
+
+interface VolumeToCopy {
+  readonly name: string;
+  readonly path: string;
+}
+
+/** `snapshot` is absent if the volume has no files. */
+type CopiedVolume = VolumeToCopy & { readonly snapshot?: string; readonly at: string };
+
+/** Waits for a running task, and then copies some of the node's volumes. */
+export async function copyVolumesOnNode(
+  context: CctlContext,
+  { label, client }: { readonly label: string; readonly client: NodeClient },
+  volumes: readonly VolumeToCopy[],
+  options: Omit<VolumeCopySelection, "paths">,
+  report: (message: string) => void,
+): Promise<Result<readonly CopiedVolume[], AppError>> {
+  const onWait = (): void => report("waiting for its running backup or check of the volumes");
+  await pollUntil(
+    context.clock,
+    { ...BUSY_WAIT, signal: context.io.signal, onWait },
+    () => client.get("/v1/volume-backup"),
+    (status) => !status.ok || !status.value.json.isRunning,
+  );
+  report(`copying ${volumes.map(({ name }) => name).join(", ")}`);
+  const paths = volumes.map(({ path }) => path);
+  const done = await runVolumeTaskOnNode(context, client, "copy", { paths, ...options });
+  if (!done.ok) return fail(done.error.code, `failed to copy the volumes on ${label}`, { cause: done.error });
+  const { at = "", volumes: results = [] } = done.value.lastCopy ?? {};
+  return collectResults(
+    volumes.map(({ name, path }): Result<CopiedVolume, AppError> => {
+      const { good, isEmpty } = results.find((result) => result.path === path) ?? {};
+      if (isEmpty === true) return ok({ name, path, at });
+      if (good === undefined) return fail("backup", `${label} made no copy of ${name}`);
+      return ok({ name, path, snapshot: good.snapshot, at: good.at });
+    }),
+  );
 }
 
 /** Returns undefined if the node's document or release does not back up volumes. */

@@ -3,17 +3,13 @@ import type { RecordedCopy } from "../../api/application-changes.ts";
 import { formatSnapshotId } from "../../api/messages/volume-restore.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { collectResults, ok } from "../../lib/core/result.ts";
-import { pollUntil } from "../../lib/wait/poll.ts";
-import { runVolumeTaskOnNode } from "../actions/volume-backup.ts";
+import { copyVolumesOnNode } from "../actions/volume-backup.ts";
 import type { Known, LiveNode } from "../engine/model.ts";
 import type { Run } from "../engine/run.ts";
 import { mapConcurrently } from "../nodes/many-nodes.ts";
 import type { ApplicationPhase, ReachableVolume } from "./model.ts";
 import { WITHOUT_COPY_HINT } from "./plan.ts";
 import { listHeldSnapshots, updateRecord } from "./records.ts";
-
-/** After this long, the node's refusal of a second task ends the wait. */
-const BUSY_WAIT = { intervalMs: 2_000, timeoutMs: 30 * 60_000 } as const;
 
 /** The machines copy at the same time, so that the copies are as close together as they can be. */
 export async function copyVolumes(run: Run, volumes: readonly ReachableVolume[]): Promise<Known<RecordedCopy[]>> {
@@ -29,29 +25,13 @@ export async function copyVolumes(run: Run, volumes: readonly ReachableVolume[])
 
 async function copyOnMachine(
   { context, report }: Run,
-  { label, client }: LiveNode,
+  machine: LiveNode,
   volumes: readonly ReachableVolume[],
   held: readonly string[],
 ): Promise<Known<readonly RecordedCopy[]>> {
-  const onWait = (): void => report(label, "waiting for its running backup or check of the volumes");
-  await pollUntil(
-    context.clock,
-    { ...BUSY_WAIT, signal: context.io.signal, onWait },
-    () => client.get("/v1/volume-backup"),
-    (status) => !status.ok || !status.value.json.isRunning,
-  );
-  report(label, `copying ${volumes.map(({ name }) => name).join(", ")}`);
-  const done = await runVolumeTaskOnNode(context, client, "copy", { paths: volumes.map(({ path }) => path), held });
-  if (!done.ok) return fail(done.error.code, `failed to copy the volumes on ${label}`, { cause: done.error });
-  const { at = "", volumes: results = [] } = done.value.lastCopy ?? {};
-  return collectResults(
-    volumes.map(({ name, node, path }): Known<RecordedCopy> => {
-      const { good, isEmpty } = results.find((result) => result.path === path) ?? {};
-      if (isEmpty === true) return ok({ name, node, path, at });
-      if (good === undefined) return fail("backup", `${label} made no copy of ${name}`);
-      return ok({ name, node, path, snapshot: good.snapshot, at: good.at });
-    }),
-  );
+  const copied = await copyVolumesOnNode(context, machine, volumes, { held }, (text) => report(machine.label, text));
+  const node = volumes[0]?.node ?? "";
+  return copied.ok ? ok(copied.value.map((copy) => ({ ...copy, node }))) : copied;
 }
 
 /** Selects the copies of `volumes`, and names them in the result of the run. */

@@ -92,7 +92,11 @@ export async function prepareCopyStep(
 }
 
 /** A machine of another cluster may have the same name. */
-async function findMachine(context: CctlContext, controller: LiveNode, node: string): Promise<LiveNode | undefined> {
+export async function findMachine(
+  context: CctlContext,
+  controller: LiveNode,
+  node: string,
+): Promise<LiveNode | undefined> {
   const hasNode = ({ status }: LiveNode): boolean =>
     status.hostname.toLowerCase() === node && status.clusterID === controller.status.clusterID;
   if (hasNode(controller)) return controller;

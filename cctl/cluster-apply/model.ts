@@ -20,6 +20,7 @@ import type { RenderedDocument } from "../documents/render.ts";
 import type { ClusterMember, Known, NodeSnapshot, Phase, RunNode } from "../engine/model.ts";
 import type { RollingChangePhase } from "../engine/rolling-change.ts";
 import type { SharedChangePhase } from "../engine/shared-change.ts";
+import type { ErasurePlan } from "../erasure/plan.ts";
 import type { StrandedVolume } from "../output/stranded-volumes.ts";
 import type { FirstTrust, MachineRecord } from "../store/cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
@@ -217,7 +218,10 @@ export interface Departure extends RunNode {
   /** The volumes that stay on a machine which is removed, with their copies and pods. */
   readonly volumes?: readonly StrandedVolume[];
   /** The volumes that a machine which is replaced copies once more, and those whose earlier copy the operator prefers. */
-  readonly lastCopy?: { readonly volumes: readonly BackedUpVolume[]; readonly skipped: readonly BackedUpVolume[] };
+  readonly lastCopy?:
+    { readonly volumes: readonly BackedUpVolume[]; readonly skipped: readonly BackedUpVolume[] } | undefined;
+  /** What happens to the other volumes that the reset erases. */
+  readonly erasure?: ErasurePlan;
   /** The request that resets the machine, and the response to its dry run. Absent if the machine does not respond. */
   readonly reset?: { readonly body: ResetBody; readonly plan: ResetAnswer };
   readonly problems: readonly Finding[];

@@ -14,6 +14,7 @@ import { describeMediaTrust } from "../media/model.ts";
 import { formatClusterLabel } from "../output/cluster-label.ts";
 import { formatFirstBootPlan } from "../output/first-boot.ts";
 import { type HubPeer, formatHubPeers } from "../output/hub-peers.ts";
+import { formatErasurePlan } from "../erasure/plan.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 import { findLastingWarnings, formatApplyPlan } from "../output/plan.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
@@ -32,7 +33,7 @@ import {
   needsFirstBoot,
 } from "./model.ts";
 import { listMachineConflicts } from "./plan/conflicts.ts";
-import { describeLastCopies, describeUnreachableVolumes } from "./plan/departure-volumes.ts";
+import { describeErasedVolumes, describeLastCopies, describeUnreachableVolumes } from "./plan/departure-volumes.ts";
 import { listStayingControllers } from "./plan/lint.ts";
 import { formatMissingBackup } from "./plan/missing-backup.ts";
 import { canDrain } from "./plan/plan.ts";
@@ -139,6 +140,7 @@ function formatDeparture(one: Departure, plan: ClusterPlan, paint: Colorizer): r
     ...formatPlanSection("erased", reset?.plan.erased ?? []),
     ...formatPlanSection("kept", reset?.plan.kept ?? []),
     ...formatRestoreComparison({ volumes: describeLastCopies(one, canDrain(plan, one)) }),
+    ...(one.erasure ? formatErasurePlan(one.erasure) : []),
     ...formatPlanSection("left behind", describeUnreachableVolumes(one)),
     ...formatStrandedVolumes(one.volumes ?? []),
   ];
@@ -370,6 +372,7 @@ export function formatQuestion(plan: ClusterPlan): string {
       : [`confirm that the old ${old.join(", ")} ${old.length === 1 ? "is" : "are"} powered off`]),
     ...(plan.unusedBackup === undefined || plan.expectedCluster ? [] : ["create it empty instead of restoring it"]),
     ...(reset.length === 0 ? [] : [`reset ${formatLabels(reset)}`]),
+    ...describeErasedVolumes(plan),
     ...listApplications(plan).flatMap(({ name, rollback }) =>
       rollback?.restores[0] === undefined ? [] : `replace the data of ${name} with its earlier copies`,
     ),

@@ -9,6 +9,9 @@ import type { ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
+import { NO_BACKUP_FLAG } from "../cli/no-backup-flag.ts";
+import { makeSafetyCopies, planErasureOnNode } from "../erasure/copy.ts";
+import { describeErasure, formatErasurePlan, listVolumesErasedByReset } from "../erasure/plan.ts";
 import { type ResponseBody, printResponseUnlessText } from "../shell/print-response.ts";
 import { explainResetRefusal, resetNode } from "../actions/reset-node.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -23,6 +26,8 @@ export const resetCommand: CctlCommand = {
   example: "cctl reset node1 --dry-run",
   flags: [
     { name: "wipe-disks", help: "Also wipe the node's data disks (default: keep them)" },
+    { name: "wipe-volumes", help: "Also erase the volumes on the system disk (default: keep them)" },
+    NO_BACKUP_FLAG,
     { name: "destroy-cluster", help: "Reset even if this is the only controller or etcd loses quorum" },
     { name: "keep-claim", help: "Keep the claim and the fingerprint, so that the node needs no claim code" },
     { name: "clone", help: "Reset a clone: give it a new machine ID and leave the cluster untouched" },
@@ -44,6 +49,7 @@ const planReset: NodeChangePlanner = async (client, { flags }, context) => {
   const isDryRun = flags.has("dry-run");
   const body: ResetBody = {
     ...(flags.has("wipe-disks") ? { wipeDisks: true } : {}),
+    ...(flags.has("wipe-volumes") ? { wipeVolumes: true } : {}),
     ...(flags.has("keep-claim") ? { keepClaim: true } : {}),
     ...(flags.has("clone") ? { clone: true } : {}),
     ...(flags.has("destroy-cluster") ? { destroyCluster: true } : {}),
@@ -54,6 +60,9 @@ const planReset: NodeChangePlanner = async (client, { flags }, context) => {
     return err(explainResetRefusal(isDryRun ? wouldBeRefused(planned.error) : planned.error, client));
   }
   const plan = planned.value.json;
+  const erasure = await planErasureOnNode(client, listVolumesErasedByReset(plan), { flags });
+  if (!erasure.ok) return erasure;
+  const copyLines = formatErasurePlan(erasure.value).map((line) => `${line}\n`);
   // A clone is not the machine that the file names, and a cluster that is destroyed has no member left to do the removal.
   const suggestion = body.clone || body.destroyCluster ? "" : await suggestRemovalByFile(context, client);
   const losesClaim = appError("refused", `${client.label} cannot keep its claim through a reset; nothing was done`, {
@@ -61,10 +70,10 @@ const planReset: NodeChangePlanner = async (client, { flags }, context) => {
   });
   const mismatch = `the confirmation does not match the host name ${escapeControlChars(plan.hostname)}; nothing was done`;
   return ok({
-    text: formatResetPlan(client.label, plan) + suggestion,
+    text: formatResetPlan(client.label, plan) + copyLines.join("") + suggestion,
     response: planned.value,
-    error: body.keepClaim === true && plan.keepsClaim !== true ? losesClaim : undefined,
-    question: `Type ${plan.hostname} to confirm the reset`,
+    error: body.keepClaim === true && plan.keepsClaim !== true ? losesClaim : erasure.value.error,
+    question: [`Type ${plan.hostname} to confirm the reset`, ...describeErasure(erasure.value)].join(", and "),
     typed: {
       word: plan.hostname,
       given: flags.get("confirm"),
@@ -72,6 +81,8 @@ const planReset: NodeChangePlanner = async (client, { flags }, context) => {
       ifDifferent: appError("declined", mismatch),
     },
     async execute() {
+      const copied = await makeSafetyCopies(context, erasure.value);
+      if (!copied.ok) return copied;
       const onAccepted = (response: ResponseBody): void => printResponseUnlessText(context, response);
       const done = await resetNode(context, client, { ...body, confirm: plan.hostname }, { onAccepted });
       return done.ok ? ok({ text: formatResetOutcome(client, done.value) }) : done;

@@ -19,6 +19,8 @@ interface PlanRequest<P> {
   readonly question: string;
   /** Returns the lines printed above the plan's steps. */
   readonly head: (plan: P) => readonly string[];
+  /** Why the plan cannot be executed. */
+  readonly error?: AppError | undefined;
 }
 
 export const dryRunAndPlanIdFlags: readonly FlagSpec[] = [
@@ -29,7 +31,7 @@ export const dryRunAndPlanIdFlags: readonly FlagSpec[] = [
 export function describePlanWithId<P extends Plan>(
   client: NodeClient,
   { flags }: ParsedArguments,
-  { planned, start, question, head }: PlanRequest<P>,
+  { planned, start, question, head, error }: PlanRequest<P>,
 ): Result<Change, AppError> {
   if (!planned.ok) return planned;
   const plan = planned.value.json;
@@ -38,7 +40,7 @@ export function describePlanWithId<P extends Plan>(
   const outdated = appError("changed-in-between", `the plan is no longer ${id}, so the node would refuse it`);
   return ok({
     // A real run gets the node's own refusal.
-    error: flags.has("dry-run") && id !== plan.confirmation ? outdated : undefined,
+    error: flags.has("dry-run") && id !== plan.confirmation ? outdated : error,
     text: formatEscapedLines([...head(plan), ...steps, ...plan.consequences, `plan ${plan.confirmation}`]),
     response: planned.value,
     question,

@@ -13,6 +13,8 @@ export interface HelmReleaseVolume {
   readonly claimOnUninstall: "deleted" | "with-owner" | "kept";
   /** True if the PersistentVolume's reclaim policy is `Retain`, so that the data outlives the claim. */
   readonly isRetained: boolean;
+  /** The name of the PersistentVolume. Absent if the claim is not bound, and therefore has no data. */
+  readonly volume?: string;
 }
 
 /** Returns the items from `k0s kubectl get KIND -o json`, or undefined for any other output. */
@@ -38,14 +40,14 @@ export function findHelmReleaseVolumes(
     const isLabelled = ["app.kubernetes.io/instance", "release"].some((label) => meta("labels", label) === name);
     if (!isCreatedByHelm && !(isLabelled && meta("namespace") === namespace)) return [];
     const isDeleted = isCreatedByHelm && meta("annotations", "helm.sh/resource-policy") !== "keep";
-    const bound = volumes.find(
-      (each) => getValueAtPath(each, ["metadata", "name"]) === getValueAtPath(claim, ["spec", "volumeName"]),
-    );
+    const volume = getValueAtPath(claim, ["spec", "volumeName"]);
+    const bound = volumes.find((each) => getValueAtPath(each, ["metadata", "name"]) === volume);
     return [
       {
         claim: `${String(meta("namespace"))}/${String(meta("name"))}`,
         claimOnUninstall: isDeleted ? "deleted" : meta("ownerReferences") === undefined ? "kept" : "with-owner",
         isRetained: getValueAtPath(bound, ["spec", "persistentVolumeReclaimPolicy"]) === "Retain",
+        ...(typeof volume === "string" && volume !== "" && { volume }),
       },
     ];
   });

@@ -30,7 +30,14 @@ export async function listLocalVolumes(
   const directory = volumesDirectory(document);
   if (directory === undefined) return ok([]);
   const mounted = await checkVolumesMounted(host, document, directory);
-  if (!mounted.ok) return mounted;
+  return mounted.ok ? listVolumesIn(host, directory) : mounted;
+}
+
+/** Lists the volumes in a directory, without checking that its disk is mounted. */
+export async function listVolumesIn(
+  host: Pick<Host, "files">,
+  directory: string,
+): Promise<Result<readonly LocalVolume[], AppError>> {
   const failure = `failed to list the volumes in ${directory}`;
   const names = await host.files.list(directory);
   if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : fail("volumes", failure, { cause: names.error });

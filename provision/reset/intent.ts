@@ -10,6 +10,7 @@ import { parseJson } from "../../lib/core/json.ts";
 const schema = z.looseObject({
   version: z.literal(1),
   isWipingDisks: z.boolean(),
+  wipedVolumesDirectory: z.string().optional(),
   mayDestroyCluster: z.boolean(),
   requestedAtMs: z.number(),
   requestedBy: z.string(),
@@ -30,7 +31,7 @@ export function parseResetIntent(text: string, path: string): Result<ResetIntent
       hint: "request the reset again, through the API or the rescue menu",
     });
   const { version, isWipingDisks, mayDestroyCluster, requestedAtMs, requestedBy, restarts } = parsed.data;
-  const { operation, isClone, isKeepingClaim, isCordoning, isLeaving } = parsed.data;
+  const { operation, isClone, isKeepingClaim, isCordoning, isLeaving, wipedVolumesDirectory } = parsed.data;
   return ok({
     version,
     isWipingDisks,
@@ -39,6 +40,7 @@ export function parseResetIntent(text: string, path: string): Result<ResetIntent
     requestedBy,
     restarts,
     ...(operation === undefined ? {} : { operation }),
+    ...(wipedVolumesDirectory === undefined ? {} : { wipedVolumesDirectory }),
     ...(isClone === undefined ? {} : { isClone }),
     ...(isKeepingClaim === undefined ? {} : { isKeepingClaim }),
     ...(isCordoning === undefined ? {} : { isCordoning }),

@@ -13,6 +13,8 @@ export interface ResetIntent {
   readonly version: 1;
   /** If true, the node's own data disks are wiped. Otherwise they are kept. */
   readonly isWipingDisks: boolean;
+  /** Set if the volumes in this directory on the system disk are erased. The document may be gone by then. */
+  readonly wipedVolumesDirectory?: string;
   /** If true, the reset may destroy the cluster or break its quorum. */
   readonly mayDestroyCluster: boolean;
   /**
@@ -78,6 +80,12 @@ export interface ResetRehearsalStep extends StepBase {
   readonly paths: readonly string[];
 }
 
+/** A step that deletes the volumes in a directory on the system disk, and discards the freed blocks. */
+export interface ResetWipeVolumesStep extends StepBase {
+  readonly kind: "reset:volumes";
+  readonly directory: string;
+}
+
 /**
  * A step that erases what wiping the disks would leave inside one of the node's arrays or volumes, above all LUKS key
  * slots.
@@ -109,6 +117,7 @@ export type ResetErasePhaseStep =
   | ResetUnmountStep
   | ResetK0sStep
   | ResetRehearsalStep
+  | ResetWipeVolumesStep
   | ResetWipeHeadersStep
   | DiskWipeStep
   | ResetRemoveFilesStep

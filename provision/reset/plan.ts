@@ -2,6 +2,7 @@
  * Plans a reset from the machine's state and the node's records. The pure planner returns the steps, and descriptions
  * of what is erased, kept and left behind.
  */
+import type { ErasedVolume } from "../../api/volume-backup.ts";
 import type { Role } from "../../config/document.ts";
 import { describeDisk, describeDiskContent, describeDiskIdentity } from "../../disks/describe.ts";
 import { planDiskWipeStep } from "../../disks/plan.ts";
@@ -10,7 +11,6 @@ import type { Disk, DiskIdentity, DiskInventory, OwnedStorage } from "../../lib/
 import { getDiskName, isSameDisk } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { formatEtcdLeaveCommand } from "../../k0s/cluster/members.ts";
-import { type VolumesBeforeReset, describeVolumesAfterReset } from "../../k0s/volumes/plan.ts";
 import { luksDevicePathByUuid } from "../../luks/argv.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import type {
@@ -24,6 +24,7 @@ import type { DocumentMountUnit } from "./mounts.ts";
 import { K0S_MOUNT_DIRECTORIES } from "./mounts.ts";
 import { checkDisksWipeable } from "./check-wipe.ts";
 import { findOwnedDisks } from "./select.ts";
+import { type VolumesBeforeReset, planVolumesAfterReset } from "./volumes-plan.ts";
 
 export interface ResetInput {
   readonly hostname: string;
@@ -36,10 +37,12 @@ export interface ResetInput {
   readonly owned: readonly OwnedStorage[];
   readonly inventory: DiskInventory;
   readonly mounts: readonly DocumentMountUnit[];
-  /** Present if the document has a `volumes` block. */
+  /** Present if the volumes in this directory on the system disk are erased. */
+  readonly wipedVolumesDirectory?: string | undefined;
   readonly volumes?: VolumesBeforeReset | undefined;
   /** Present if the node runs a rehearsal. `volumes` then lists only the others. */
   readonly rehearsed?: readonly RehearsalDirectory[];
+  readonly hasVolumesBlock?: boolean;
   readonly hasLinks?: boolean;
   readonly hasSeedLinks?: boolean;
   readonly hasConsoleAddress?: boolean;
@@ -53,6 +56,8 @@ export interface ResetPlan {
   readonly isKeepingClaim: boolean;
   readonly leave: readonly ClusterExitStep[];
   readonly erase: readonly ResetErasePhaseStep[];
+  readonly wipedVolumesDirectory: string | undefined;
+  readonly erasedVolumes: readonly ErasedVolume[];
   readonly erased: readonly string[];
   readonly kept: readonly string[];
   /** Descriptions of what the reset does not clean up, on this machine or in the cluster. */
@@ -77,7 +82,7 @@ export function findKeepClaimObstacle(node: {
 }
 
 export function planReset(input: ResetInput): ResetPlan {
-  const { hostname, isWipingDisks, encryption, keepClaim, rehearsed = [] } = input;
+  const { hostname, isWipingDisks, encryption, keepClaim, wipedVolumesDirectory, rehearsed = [] } = input;
   const isClone = input.standing.kind === "clone";
   const { here, strangers, absent } = findOwnedDisks(input.owned, input.inventory);
   const wipes = isWipingDisks
@@ -85,18 +90,23 @@ export function planReset(input: ResetInput): ResetPlan {
     : [];
   const obstacle = keepClaim && findKeepClaimObstacle({ ...keepClaim, isClone, isEncrypted: encryption !== undefined });
   const isKeepingClaim = keepClaim !== undefined && obstacle === undefined;
-  const volumes = describeVolumesAfterReset(input.volumes, {
+  const volumes = planVolumesAfterReset(input.volumes, {
+    isClone,
     isWipingDisks,
+    isWipingVolumes: wipedVolumesDirectory !== undefined,
     isFormattingSystem: encryption !== undefined,
   });
   return {
     isKeepingClaim,
+    wipedVolumesDirectory,
+    erasedVolumes: volumes.erasedVolumes,
     leave: leaveSteps(input),
     erase: [
       { kind: "reset:stop", id: "reset:stop", title: "stop k0s and every pod" },
       { kind: "reset:unmount", id: "reset:unmount", title: "unmount the filesystems of k0s and the document" },
       { kind: "reset:k0s", id: "reset:k0s", title: "remove k0s and its data from the system disk" },
       ...rehearsalSteps(rehearsed),
+      ...wipeVolumesSteps(wipedVolumesDirectory),
       ...(isWipingDisks ? scrubSteps(input.owned, here) : []),
       ...wipes,
       { kind: "reset:files", id: "reset:files", title: "remove overlays, units, timers, keys and the document" },
@@ -108,7 +118,7 @@ export function planReset(input: ResetInput): ResetPlan {
     ],
     erased: [
       `the configuration of node ${hostname}${input.cluster === undefined ? "" : ` in cluster ${input.cluster}`}: its document, rendered files, units, timers, overlay keys and stored secrets`,
-      `k0s and its data on the system disk: certificates, the etcd or SQLite datastore, images, pods and their ${input.volumes === undefined ? "volumes" : "temporary files"}`,
+      `k0s and its data on the system disk: certificates, the etcd or SQLite datastore, images, pods and their ${input.hasVolumesBlock === true ? "temporary files" : "volumes"}`,
       isKeepingClaim
         ? "events, the audit log and operations"
         : "the claim and its operator CA, the API key pair (the node gets a new fingerprint), events, the audit log and operations",
@@ -126,6 +136,11 @@ export function planReset(input: ResetInput): ResetPlan {
         ({ name, path }) => `the rehearsal's data ${name === path ? "" : `of volume claim ${name}, `}in ${path}`,
       ),
       ...volumes.erased,
+      ...(wipedVolumesDirectory === undefined
+        ? []
+        : [
+            `the data of deleted claims in ${wipedVolumesDirectory}, and the freed blocks of the system disk if it supports discard (most hard disks do not)`,
+          ]),
     ],
     kept: [
       `the installed system, both slots, the boot environment${isClone ? "" : ", the machine-id"}`,
@@ -181,6 +196,11 @@ function rehearsalSteps(directories: readonly RehearsalDirectory[]): readonly Re
   const paths = directories.flatMap(({ deletes }) => deletes);
   const title = "delete the volumes and named directories of the rehearsal";
   return paths.length === 0 ? [] : [{ kind: "reset:rehearsal", id: "reset:rehearsal", title, paths }];
+}
+
+function wipeVolumesSteps(directory: string | undefined): readonly ResetErasePhaseStep[] {
+  const title = "delete the volumes on the system disk and discard the freed blocks";
+  return directory === undefined ? [] : [{ kind: "reset:volumes", id: "reset:volumes", title, directory }];
 }
 
 /** Volumes are scrubbed before arrays, because a volume may be on an array. */

@@ -22,6 +22,7 @@ import type { ResetErasePhaseStep, ResetStepDependencies, ResetWipeHeadersStep }
 import { checkNodeFilesRemoved, removeNodeFilesForReset } from "./remove-files.ts";
 import { checkK0sFilesRemoved, removeK0s } from "./remove-k0s.ts";
 import { findMountsToUnmount, unmountAll } from "./unmount.ts";
+import { wipeVolumes } from "./wipe-volumes.ts";
 import { removeArrayMapping } from "../../lib/block/array-mapping.ts";
 
 const PODS_UNIT = "corium-pods.service";
@@ -53,6 +54,8 @@ export function createResetEraseExecutors(
   // The unmount runs once in every process, even if nothing is mounted, because at boot a mount may still be waiting
   // for its disk.
   let hasUnmounted = false;
+  // The machine does not show whether the blocks were discarded before an interruption.
+  let hasWipedVolumes = false;
   return {
     "disk:wipe": diskStepExecutors["disk:wipe"],
     "reset:stop": {
@@ -89,6 +92,15 @@ export function createResetEraseExecutors(
           if (!removed.ok) return removed;
         }
         return ok(undefined);
+      },
+    },
+    "reset:volumes": {
+      argv: () => [],
+      check: async () => ok(hasWipedVolumes ? "done" : "todo"),
+      run: async ({ directory }, { host }) => {
+        const wiped = await wipeVolumes(host, directory, ports.warn);
+        hasWipedVolumes = wiped.ok;
+        return wiped;
       },
     },
     "reset:scrub": {

@@ -3,10 +3,13 @@
  * add-on from the document.
  */
 import type { RemoveAddonAnswer } from "../../api/cluster.ts";
+import type { ErasedVolume } from "../../api/volume-backup.ts";
 import { readChartStates } from "../../k0s/charts/query.ts";
 import type { HelmRelease } from "../../k0s/charts/parse.ts";
 import { deleteChartObject, readHelmReleaseVolumes, waitForAddonUninstalled } from "../../k0s/charts/uninstall.ts";
-import { describeVolumeAfterUninstall } from "../../k0s/charts/volumes.ts";
+import { type HelmReleaseVolume, describeVolumeAfterUninstall } from "../../k0s/charts/volumes.ts";
+import { parseVolumeDirectory } from "../../k0s/volumes/model.ts";
+import { listClusterVolumes } from "../../k0s/volumes/persistent-volumes.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -34,6 +37,21 @@ export interface AddonRemovalPlan {
   readonly answer: RemoveAddonAnswer;
 }
 
+async function locateErasedVolumes(
+  host: Host,
+  claims: readonly HelmReleaseVolume[],
+): Promise<Result<readonly ErasedVolume[], AppError>> {
+  const erased = claims.filter((each) => each.claimOnUninstall !== "kept" && !each.isRetained && each.volume);
+  const local = erased.length === 0 ? ok([]) : await listClusterVolumes(host);
+  if (!local.ok) return local;
+  return ok(
+    erased.map(({ claim: name, volume }) => {
+      const found = local.value.find(({ path }) => parseVolumeDirectory(path)?.volume === volume);
+      return { name, ...(found ?? { obstacle: "Corium copies only the volumes of its own StorageClass" }) };
+    }),
+  );
+}
+
 export async function planAddonRemoval(host: Host, name: string): Promise<Result<AddonRemovalPlan, AppError>> {
   const charts = await readChartStates(host);
   if (!charts.ok) return charts;
@@ -46,9 +64,12 @@ export async function planAddonRemoval(host: Host, name: string): Promise<Result
   const found = await readHelmReleaseVolumes(host, release);
   if (!found.ok) return found;
   const volumes = found.value.map(describeVolumeAfterUninstall).toSorted();
+  const erased = await locateErasedVolumes(host, found.value);
+  if (!erased.ok) return erased;
   const answer: RemoveAddonAnswer = {
     status: "planned",
     volumes,
+    erasedVolumes: erased.value,
     steps: Object.values(STEPS),
     consequences: [
       `Helm deletes everything that release ${release.name} in ${release.namespace} created; if that includes a namespace or a CRD, all of its objects are deleted too, including volumes not listed here`,

@@ -17,8 +17,7 @@ import { readRehearsalRecord } from "../../state/restored.ts";
 import { listRehearsalDirectories } from "../volume-restore/rehearsal-data.ts";
 import { createCurrentDocumentReader } from "../node/document/current-document.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
-import { listLocalVolumes } from "../../k0s/volumes/list.ts";
-import { listVolumesMountPoints } from "../../k0s/volumes/model.ts";
+import { inspectVolumesBeforeReset } from "./reset-volumes.ts";
 
 export interface ResetInspectionDependencies {
   readonly host: Host;
@@ -28,6 +27,10 @@ export interface ResetInspectionDependencies {
   readonly isClone?: boolean;
   /** If true, the plan keeps the claim where that is possible. */
   readonly isKeepingClaim?: boolean;
+  /** If true, the plan erases the volumes if they are on the system disk. */
+  readonly isWipingVolumes?: boolean;
+  /** The directory that the confirmed plan of a running reset has named. */
+  readonly wipedVolumesDirectory?: string | undefined;
   /** It affects the descriptions in the plan, and whether the claim can be kept. */
   readonly encryption?: BootFacts["encryption"];
   readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
@@ -76,7 +79,8 @@ export async function inspectAndPlanReset(
   const seedFiles = await listSeedLinkFiles(host);
   const rehearsal = state && readRehearsalRecord(state.meta);
   const rehearsed = rehearsal && document ? await listRehearsalDirectories(host, document, rehearsal) : [];
-  const listed = document ? await listLocalVolumes(host, document) : ok([]);
+  const volumes = await inspectVolumesBeforeReset(host, document, rehearsed);
+  const isWipingVolumes = ports.isWipingVolumes === true && !volumes.directory.isOnDataDisk;
   const plan = planReset({
     hostname: machine.hostname,
     standing,
@@ -85,11 +89,9 @@ export async function inspectAndPlanReset(
     owned: state?.owned.list() ?? [],
     inventory: inventory.value,
     mounts: mounts.value,
-    volumes: document?.volumes && {
-      directory: document.volumes.path,
-      isOnDataDisk: listVolumesMountPoints(document).length > 0,
-      listed: listed.ok ? ok(listed.value.filter(({ path }) => rehearsed.every((each) => each.path !== path))) : listed,
-    },
+    volumes,
+    wipedVolumesDirectory: ports.wipedVolumesDirectory ?? (isWipingVolumes ? volumes.directory.path : undefined),
+    hasVolumesBlock: document?.volumes !== undefined,
     rehearsed,
     hasLinks: (document?.links ?? []).length > 0,
     hasConsoleAddress: consoleFiles.ok && consoleFiles.value.length > 0,

@@ -23,6 +23,7 @@ import { readClusterMembershipForReset, inspectAndPlanReset } from "./reset-plan
 
 export interface ResetRequest {
   readonly isWipingDisks: boolean;
+  readonly isWipingVolumes?: boolean;
   readonly mayDestroyCluster: boolean;
   /**
    * Required if the disk was booted in a different machine, and refused otherwise, because a clone and its original
@@ -79,7 +80,12 @@ export function createResetService(input: ResetServiceInput): ResetService {
       const leaveCheck = checkMayLeaveCluster(membership.value, request.mayDestroyCluster);
       if (!leaveCheck.ok) return leaveCheck;
       const planned = await inspectAndPlanReset(
-        { ...input, encryption, isKeepingClaim: request.shouldKeepClaim === true },
+        {
+          ...input,
+          encryption,
+          isKeepingClaim: request.shouldKeepClaim === true,
+          isWipingVolumes: request.isWipingVolumes === true,
+        },
         membership.value,
         request.isWipingDisks,
       );
@@ -117,6 +123,7 @@ export function createResetService(input: ResetServiceInput): ResetService {
         mayDestroyCluster: request.mayDestroyCluster,
         ...(request.isClone === true && { isClone: true }),
         ...(plan.isKeepingClaim && { isKeepingClaim: true }),
+        ...(plan.wipedVolumesDirectory && { wipedVolumesDirectory: plan.wipedVolumesDirectory }),
         requestedAtMs: atMs,
         requestedBy: describeRequester(requester),
         operation: id,

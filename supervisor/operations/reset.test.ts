@@ -487,3 +487,13 @@ describe("a reset that keeps the claim", () => {
     expect([state.claim.get(), host.text(keyFile)]).toEqual([undefined, undefined]);
   });
 });
+
+test.each([
+  [{ isWipingDisks: true }, "1"],
+  [{ wipedVolumesDirectory: "/var/lib/volumes" }, undefined],
+])("a reset with %j leaves %p in a volume on the system disk", async (intent, rows) => {
+  const { host, run } = await setUpReset({}, intent);
+  host.programs.set("fstrim", () => "");
+  host.put("/var/lib/volumes/pvc-1_shop_db/rows", "1");
+  expect([await run(), host.text("/var/lib/volumes/pvc-1_shop_db/rows")]).toEqual([0, rows]);
+});

@@ -207,6 +207,7 @@ class Reset {
       readInventory,
       isClone: this.#intent.isClone === true,
       isKeepingClaim: this.#isKeepingClaim,
+      wipedVolumesDirectory: this.#intent.wipedVolumesDirectory,
       ...(state === undefined ? {} : { state }),
     };
   }

@@ -17,6 +17,7 @@ import {
   CHANGE_TAG,
   excludedTag,
   type GoodCopy,
+  holdTag,
   type OrderedSnapshot,
   repositoryDirectoryName,
   selectGoodCopies,
@@ -53,7 +54,10 @@ export async function backUpVolumes(task: VolumeTask): Promise<Result<string, Ap
   const { host, state, location, copy } = task;
   const { sources: all, error } = await listBackupSources(host, task.document);
   const isSelected = ({ path }: Pick<BackupSource, "path">): boolean => copy?.paths.includes(path) ?? true;
-  const sources = all.filter((source) => isSelected(source) && !isExcluded(task.document, source.name));
+  const isSafety = copy?.isSafety === true;
+  const sources = all
+    .filter((source) => isSelected(source) && !isExcluded(task.document, source.name))
+    .map((each) => (isSafety ? { ...each, source: { ...each.source, isSafety } } : each));
   const absent = copy?.paths.find((wanted) => sources.every(({ path }) => path !== wanted));
   if (absent !== undefined)
     return error === undefined ? fail("unknown-volume", `${absent} is missing, or excluded from backups`) : err(error);
@@ -71,7 +75,8 @@ export async function backUpVolumes(task: VolumeTask): Promise<Result<string, Ap
   const isUnlisted = ({ name, path }: BackedUpVolume): boolean => error !== undefined && name !== path;
   const untouched = earlier.filter((volume) => (copy === undefined ? isUnlisted(volume) : !isSelected(volume)));
   const held = copy && [...copy.held, ...volumes.flatMap(({ good }) => good?.snapshot ?? [])];
-  updateVolumeBackupRecord(state, location, { volumes: [...untouched, ...volumes], ...(held && { held }) });
+  const change = isSafety ? { safetyCopies: volumes } : { volumes: [...untouched, ...volumes], ...(held && { held }) };
+  updateVolumeBackupRecord(state, location, change);
   reportNewWarnings(task, earlier, volumes);
   // New snapshots reuse stored data, so in a damaged repository an older one may be the only one that is intact.
   if (damage !== undefined) return fail("damaged", `the new copies may be unusable: ${damage}`);
@@ -114,12 +119,17 @@ async function startRun(task: VolumeTask, own: OwnRepository): Promise<Result<Ru
   const known = [takenOver.value, ...[existing.value[0], ...restored].map((each) => each?.sequence ?? 0)];
   const sequence = await takeRunNumber(own.destination, own.name, { clusterId, known });
   if (!sequence.ok) return sequence;
-  const tags = [runTagOf(task), ...buildOrderTags(sequence.value, existing.value), ...(task.copy ? [CHANGE_TAG] : [])];
+  const tags = [runTagOf(task), ...buildOrderTags(sequence.value, existing.value), ...listPurposeTags(task)];
   const earlier = selectGoodCopies(existing.value);
   tags.push(...listExclusionTags(task, earlier));
   const at = new Date(task.host.clock.nowMs()).toISOString();
   const origin = { by: "backup", clusterId, repository: own.name, sequence: sequence.value, at } as const;
   return ok({ tags: clusterId ? [...tags, `cluster=${clusterId}`] : tags, earlier, origin });
+}
+
+function listPurposeTags({ copy }: VolumeTask): readonly string[] {
+  if (copy === undefined) return [];
+  return copy.isSafety === true ? copy.held.map(holdTag) : [CHANGE_TAG];
 }
 
 function listExclusionTags({ document }: VolumeTask, earlier: readonly GoodCopy[]): readonly string[] {
@@ -157,7 +167,8 @@ async function copyAll(
     }
     if (!result.ok && (task.signal.aborted || hasErrorCode(result.error, "unreachable", "locked", "wrong-key")))
       return result;
-    if (result.ok && !result.value.isEmpty) await writeDataOrigin(host, source.path, run.origin);
+    if (result.ok && !result.value.isEmpty && !source.source.isSafety)
+      await writeDataOrigin(host, source.path, run.origin);
     // A claim may be deleted while the run is in progress.
     const stat = await host.files.stat(source.path, { noFollow: true });
     const isDeleted = stat.ok && stat.value === null && source.source.kind === "volume";
@@ -176,13 +187,13 @@ async function copyOne(
   const settings = resolveSourceSettings(task.settings, name);
   const unlocked = await removeStaleLocks(host, own);
   if (!unlocked.ok) return unlocked;
-  const good = earlier.find((each) => each.tags.includes(sourceTag(source)));
+  const good = earlier.find((each) => each.tags.includes(sourceTag({ kind: source.kind, name: source.name })));
   const findShortage = await createStageSpaceCheck(host, document, path);
   if (!findShortage.ok) return findShortage;
   const request = {
     staging: { findShortage: findShortage.value, record: (exists: boolean) => recordStage(task, path, exists) },
     parent: settings.consistency === "paused" ? findPausedParent(good) : undefined,
-    recordsEmpty: good === undefined,
+    recordsEmpty: good === undefined && !source.isSafety,
     source,
     path,
     tags,
@@ -225,7 +236,7 @@ async function deleteExpired(
   const { held, rivals } = readVolumeBackupRecord(task.state, task.location);
   // The copies of a replaced machine may be all that its successor can be restored from.
   if (rivals?.replacedBy !== undefined) return ok(undefined);
-  const policy = { keep: task.settings.keep, runTag: runTagOf(task), held };
+  const policy = { keep: task.settings.keep, runTag: runTagOf(task), nowMs: task.host.clock.nowMs(), held };
   const expired = attempts.flatMap(({ source, result }) => {
     if (result.ok && result.value.isEmpty) return selectEarlierEmptySnapshots(snapshots, source, policy.runTag);
     const isGone = !result.ok && hasErrorCode(result.error, "backup-folder", "not-mounted");

@@ -77,6 +77,8 @@ export interface CopySource {
   readonly kind: "volume" | "directory";
   /** The name of a volume's directory (`PV_NAMESPACE_CLAIM`), or an entry of `backup.volumes.directories`. */
   readonly name: string;
+  /** True for the copies that precede an erasure. They count as another source than the backups of the same directory. */
+  readonly isSafety?: true;
 }
 
 export type CopyConsistency = "live" | "paused";
@@ -104,9 +106,12 @@ export interface GoodCopy extends OrderedSnapshot, Partial<DiskUse> {
   readonly clusterId?: string;
 }
 
+/** Older releases know no source with this prefix, so they neither restore nor delete a safety copy. */
+const SAFETY_PREFIX = "safety-";
+
 /** restic splits a tag at commas and trims it. */
-export const sourceTag = ({ kind, name }: CopySource): string =>
-  `${kind}=${encodeURIComponent(name).replaceAll("%2F", "/")}`;
+export const sourceTag = ({ kind, name, isSafety }: CopySource): string =>
+  `${isSafety ? SAFETY_PREFIX : ""}${kind}=${encodeURIComponent(name).replaceAll("%2F", "/")}`;
 
 /** These tags are added to a finished snapshot, because restic also saves one that is incomplete or outlasted its pause. */
 export const goodCopyTags = (consistency: CopyConsistency, sizeBytes: number): readonly string[] => [
@@ -124,9 +129,10 @@ export const findTagValue = ({ tags }: ResticSnapshot, key: string): string | un
   tags.find((tag) => tag.startsWith(`${key}=`))?.slice(key.length + 1);
 
 function parseSource(snapshot: ResticSnapshot): CopySource | undefined {
-  const kind = findTagValue(snapshot, "volume") === undefined ? "directory" : "volume";
-  const name = new URLSearchParams(`name=${findTagValue(snapshot, kind) ?? ""}`).get("name");
-  return name ? { kind, name } : undefined;
+  const prefix = snapshot.tags.some((tag) => tag.startsWith(SAFETY_PREFIX)) ? SAFETY_PREFIX : "";
+  const kind = findTagValue(snapshot, `${prefix}volume`) === undefined ? "directory" : "volume";
+  const name = new URLSearchParams(`name=${findTagValue(snapshot, `${prefix}${kind}`) ?? ""}`).get("name");
+  return name ? { kind, name, ...(prefix !== "" && { isSafety: true }) } : undefined;
 }
 
 /** This tag marks the snapshot of a source that has had no files so far. It holds the subdirectories and their owners. */
@@ -134,6 +140,9 @@ export const EMPTY_TAG = "empty";
 
 /** This tag marks a snapshot that was made for the change of an application, and not by a backup of the whole node. */
 export const CHANGE_TAG = "change";
+
+/** With this tag, a safety copy keeps the snapshot that replaces its data from expiring. */
+export const holdTag = (id: string): string => `holds=${id}`;
 
 /** These tags prove that a run has left out a claim on purpose, and did not fail before it. */
 const EXCLUDED_TAG_PREFIX = "excluded=";
@@ -151,9 +160,13 @@ function parseCopy(snapshot: OrderedSnapshot): readonly GoodCopy[] {
   return [{ ...snapshot, source, consistency, sizeBytes, ...use, ...(clusterId && { clusterId }) }];
 }
 
-/** Returns the snapshots that may be restored, in the given order. */
-export const selectGoodCopies = (snapshots: readonly OrderedSnapshot[]): readonly GoodCopy[] =>
+/** Returns the complete snapshots of every source, in the given order. */
+export const selectCompleteCopies = (snapshots: readonly OrderedSnapshot[]): readonly GoodCopy[] =>
   snapshots.filter(({ tags }) => tags.includes("good")).flatMap(parseCopy);
+
+/** Returns the snapshots that a restore may choose by itself, in the given order. */
+export const selectGoodCopies = (snapshots: readonly OrderedSnapshot[]): readonly GoodCopy[] =>
+  selectCompleteCopies(snapshots).filter(({ source }) => source.isSafety !== true);
 
 /**
  * Returns the snapshots of empty sources, from a list that is sorted newest first. Any later snapshot cancels one, because

@@ -38,6 +38,8 @@ export interface VolumeBackupRecord {
   readonly unfinishedSince?: string | undefined;
   readonly lastCheck?: VolumeBackupOutcome;
   readonly lastCopy?: VolumeCopyOutcome;
+  /** The results of the last run that made safety copies. They are no backups, so `volumes` does not show them. */
+  readonly safetyCopies?: readonly BackedUpVolume[];
   /** The snapshots from before changes of applications that must not expire. */
   readonly held?: readonly string[];
   /** What a check found. It stays until a check passes or the repository is replaced. */

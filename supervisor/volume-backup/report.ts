@@ -5,7 +5,7 @@ import { type AppError, formatErrorOnOneLine } from "../../lib/core/app-error.ts
 import type { Result } from "../../lib/core/result.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import type { CopyOutcome } from "./copy-source.ts";
-import { type GoodCopy, type OrderedSnapshot, selectGoodCopies, sourceTag } from "./model.ts";
+import { type GoodCopy, type OrderedSnapshot, selectCompleteCopies, sourceTag } from "./model.ts";
 import { selectLastLargeCopies } from "./retention.ts";
 import type { BackupSource } from "./sources.ts";
 
@@ -28,10 +28,10 @@ export function describeAttempt(
   snapshots: readonly OrderedSnapshot[],
   runTag: string,
 ): BackedUpVolume {
-  const copies = selectGoodCopies(snapshots.filter(({ tags }) => tags.includes(sourceTag(source))));
+  const copies = selectCompleteCopies(snapshots.filter(({ tags }) => tags.includes(sourceTag(source))));
   const [copy] = copies;
   const good = copy && { snapshot: copy.id, at: copy.at, sizeBytes: copy.sizeBytes, consistency: copy.consistency };
-  const warnings = listWarnings(copies);
+  const warnings = source.isSafety ? [] : listWarnings(copies);
   const volume = { name, path, ...(good && { good }), ...(warnings.length > 0 && { warnings }) };
   if (!result.ok) return { ...volume, problem: formatErrorOnOneLine(result.error) };
   if (result.value.isEmpty) return { ...volume, isEmpty: true };

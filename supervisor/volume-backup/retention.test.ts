@@ -8,7 +8,7 @@ import { selectExpiredSnapshots } from "./retention.ts";
 const toSnapshots = (tags: readonly (readonly string[])[]): readonly ResticSnapshot[] =>
   tags.map((each, index) => ({ id: String(index), at: "", path: "/srv/a", tags: each }));
 const expire = (snapshots: readonly ResticSnapshot[], keep: number): readonly string[] =>
-  selectExpiredSnapshots(snapshots, { kind: "volume", name: "a" }, { keep, runTag: "run=now" });
+  selectExpiredSnapshots(snapshots, { kind: "volume", name: "a" }, { keep, runTag: "run=now", nowMs: 0 });
 
 test("keeps the newest good copies, and every snapshot of another source", async () => {
   await fc.assert(
@@ -44,7 +44,7 @@ test("copies from before a change do not count, and are kept only while they are
     ["volume=a", "good", "change"],
   ];
   const snapshots = toSnapshots([change, change, change, nightly, nightly, nightly, change]);
-  const policy = { keep: 2, runTag: "run=now", held: ["2", "6"] };
+  const policy = { keep: 2, runTag: "run=now", nowMs: 0, held: ["2", "6"] };
   expect(selectExpiredSnapshots(snapshots, { kind: "volume", name: "a" }, policy)).toEqual(["1", "5"]);
 });
 
@@ -56,4 +56,24 @@ test("a tag holds any directory name, without the commas and spaces that restic 
       expect(selectGoodCopies(toSnapshots([[sourceTag(source), "good"]]))[0]?.source).toEqual(source);
     }),
   );
+});
+
+test("a safety copy displaces no backup, and expires after a week once the backups from before it have", () => {
+  const at = "2026-01-01T00:00:00Z";
+  const expireAfter = (days: number, keep: number): readonly string[] => {
+    const tags = [["volume=a"], ["safety-volume=a", "holds=3"], ["volume=a"], ["volume=a"]];
+    const snapshots = tags.map((each, index) => ({
+      id: String(index),
+      at,
+      path: "/srv/a",
+      tags: [...each, "good"],
+      sequence: tags.length - index,
+    }));
+    const policy = { keep, runTag: "run=now", nowMs: Date.parse(at) + days * 86_400_000 };
+    return selectExpiredSnapshots(snapshots, { kind: "volume", name: "a" }, policy);
+  };
+  expect(expireAfter(6, 1)).toEqual(["2"]);
+  expect(expireAfter(8, 1)).toEqual(["2", "3", "1"]);
+  expect(expireAfter(8, 2)).toEqual(["3"]);
+  expect(expireAfter(8, 4)).toEqual([]);
 });

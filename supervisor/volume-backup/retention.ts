@@ -4,11 +4,13 @@ import {
   type CopySource,
   EMPTY_TAG,
   type GoodCopy,
+  holdTag,
   type OrderedSnapshot,
   selectGoodCopies,
   sourceTag,
 } from "./model.ts";
 
+const MIN_SAFETY_COPY_AGE_MS = 7 * 24 * 60 * 60_000;
 const SHRINK_FACTOR = 4;
 /** A few small files change their size by any factor all the time. */
 const MIN_LARGE_BYTES = 64 * 1024;
@@ -29,14 +31,15 @@ export function selectLastLargeCopies(copies: readonly GoodCopy[]): readonly Goo
 export interface RetentionPolicy {
   readonly keep: number;
   readonly runTag: string;
+  readonly nowMs: number;
   readonly held?: readonly string[] | undefined;
 }
 
-/** Selects the snapshots of one source to delete. */
+/** Selects the snapshots of one source to delete, with its safety copies. */
 export function selectExpiredSnapshots(
   snapshots: readonly OrderedSnapshot[],
   source: CopySource,
-  { keep, runTag, held = [] }: RetentionPolicy,
+  { keep, runTag, nowMs, held = [] }: RetentionPolicy,
 ): readonly string[] {
   const own = snapshots.filter(({ tags }) => tags.includes(sourceTag(source)));
   const good = selectGoodCopies(own);
@@ -49,7 +52,14 @@ export function selectExpiredSnapshots(
     good[0]?.tags.includes(runTag) === true ? [] : own.slice(0, 1).filter(({ tags }) => !tags.includes(EMPTY_TAG));
   const needed = [...good.slice(0, 1), ...newest, ...unplaced, ...selectLastLargeCopies(good), ...unfinished];
   const kept = new Set([...held, ...needed.map(({ id }) => id)]);
-  return own.map(({ id }) => id).filter((id) => !kept.has(id));
+  const isRecent = ({ at }: OrderedSnapshot): boolean => nowMs - Date.parse(at) < MIN_SAFETY_COPY_AGE_MS;
+  // A safety copy outlasts the backups from before it, and a week even if backups are frequent.
+  const oldestKept = newest.length < keep ? undefined : newest.at(-1);
+  const safety = snapshots
+    .filter(({ tags }) => tags.includes(sourceTag({ ...source, isSafety: true })))
+    .filter((copy) => !isRecent(copy) && (copy.sequence ?? 0) < (oldestKept?.sequence ?? 0));
+  const recentTags = new Set(snapshots.filter(isRecent).flatMap(({ tags }) => tags));
+  return [...own, ...safety].map(({ id }) => id).filter((id) => !kept.has(id) && !recentTags.has(holdTag(id)));
 }
 
 /** Selects the snapshots with which earlier runs recorded that the source was empty. */

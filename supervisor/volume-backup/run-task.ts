@@ -92,7 +92,8 @@ export async function runVolumeTask(
     return result;
   }
   const outcome = { id, at, ...(!result.ok && { problem: text }) };
-  const { volumes = [] } = readVolumeBackupRecord(state, plan.value.location);
+  const record = readVolumeBackupRecord(state, plan.value.location);
+  const volumes = (copy?.isSafety === true ? record.safetyCopies : record.volumes) ?? [];
   const records = {
     backup: { lastBackup: outcome, unfinishedSince: undefined },
     check: { lastCheck: outcome },

@@ -70,7 +70,7 @@ export function createVolumeBackupStatusReader(
     // A failure to get the time must not hide the problem of the last run.
     const due = hasTimer && (await readDue(backup.schedule, record, baseline.atMs).catch(() => undefined));
     return {
-      ...(backup && { schedule: backup.schedule }),
+      ...(backup && { schedule: backup.schedule, makesSafetyCopies: true }),
       ...(due && { due }),
       ...(repository && { repository }),
       ...(passwordFile && { recipients: passwordFile.recipients }),

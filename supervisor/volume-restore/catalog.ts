@@ -15,8 +15,8 @@ import {
   listExcludedClaims,
   type OrderedSnapshot,
   type RepositoryDependencies,
+  selectCompleteCopies,
   selectEmptyCopies,
-  selectGoodCopies,
 } from "../volume-backup/model.ts";
 import { openVolumeDestination } from "../volume-backup/destination.ts";
 import { readFutureLimitMs } from "../volume-backup/future-limit.ts";
@@ -46,6 +46,8 @@ export interface Catalog extends RestoreHistory {
   readonly otherClusters: readonly LockedRepository[];
   /** Newest first. */
   readonly snapshots: readonly VolumeSnapshot[];
+  /** Newest first. They are apart from `snapshots`, because no restore may choose one by itself. */
+  readonly safetyCopies: readonly VolumeSnapshot[];
   readonly unreadable: readonly UnreadableRepository[];
 }
 
@@ -53,6 +55,7 @@ export const EMPTY_CATALOG: Catalog = {
   locked: [],
   otherClusters: [],
   snapshots: [],
+  safetyCopies: [],
   unreadable: [],
   takeovers: [],
   rollbacks: [],
@@ -140,17 +143,23 @@ export async function readCatalog(
       snapshots.push(...copies.flatMap((copy) => toSnapshot(stored, copy, clusterId) ?? []));
     } else addUnreadable(stored, all.error);
   }
+  snapshots.sort(compareNewestFirst);
   return ok({
     locked,
     otherClusters: closed,
-    snapshots: snapshots.sort(compareNewestFirst),
+    snapshots: snapshots.filter(({ isSafetyCopy }) => !isSafetyCopy),
+    safetyCopies: snapshots.filter(({ isSafetyCopy }) => isSafetyCopy),
     unreadable,
     takeovers,
     rollbacks,
   });
 }
 
-const selectCopies = (all: readonly OrderedSnapshot[]) => [...selectGoodCopies(all), ...selectEmptyCopies(all)];
+/** Lists every copy that an operator may name, newest first. */
+export const listAllCopies = ({ snapshots, safetyCopies }: Catalog): readonly VolumeSnapshot[] =>
+  [...snapshots, ...safetyCopies].sort(compareNewestFirst);
+
+const selectCopies = (all: readonly OrderedSnapshot[]) => [...selectCompleteCopies(all), ...selectEmptyCopies(all)];
 
 function toSnapshot(
   stored: StoredRepository,
@@ -174,6 +183,7 @@ function toSnapshot(
     consistency,
     ...origin,
     ...(usedBytes !== undefined && { usedBytes }),
+    ...(source.isSafety && { isSafetyCopy: true }),
     ...(isSparse && { isSparse }),
     ...(sequence && { sequence }),
     ...(excluded.length > 0 && { excluded }),

@@ -108,7 +108,7 @@ function describeRollback({ at, snapshot, name }: VolumeRollback, copy: VolumeSn
   const origin = `to which the volume was restored at ${at}; it lacks what was written since`;
   if (copy !== undefined) return describeSide(copy, origin);
   const id = formatSnapshotId({ id: snapshot });
-  const instead = `it is of another claim or has expired, so choose another side and then try \`cctl volume restore NODE ${name} --snapshot ${id}\``;
+  const instead = `it is a safety copy, is of another claim or has expired, so choose another side and then try \`cctl volume restore NODE ${name} --snapshot ${id}\``;
   return { id, description: `the copy ${origin}`, instead };
 }
 

@@ -14,11 +14,12 @@ import { readRepositoryIdentity } from "../volume-backup/records.ts";
 import { listDeletedVolumes } from "../volumes/deleted.ts";
 import { readMissingVolumes } from "../volumes/missing.ts";
 import { planBringBack } from "./bring-back.ts";
-import { type Catalog, readCatalog } from "./catalog.ts";
+import { type Catalog, listAllCopies, readCatalog } from "./catalog.ts";
 import { type CopyChoice, chooseCopy } from "./choose-copy.ts";
 import { checkTargetWritable, hasExistingData, listIfPresent } from "./put-in-place.ts";
 import {
   type RestoreTarget,
+  describeNewerSafetyCopy,
   isNamedDirectory,
   isSnapshotOf,
   listDoubtsAboutCopy,
@@ -96,8 +97,9 @@ async function findTarget(ports: Ports, document: Document, wanted: string): Pro
 }
 
 /** An ID may name a copy of any claim, machine or cluster. */
-function findNamedSnapshot({ snapshots, unreadable }: Catalog, id: string): Result<Choice, AppError> {
-  const [chosen, other] = snapshots.filter((each) => each.id.startsWith(id));
+function findNamedSnapshot(catalog: Catalog, id: string): Result<Choice, AppError> {
+  const { unreadable } = catalog;
+  const [chosen, other] = listAllCopies(catalog).filter((each) => each.id.startsWith(id));
   if (other !== undefined) return fail("no-backup", `several snapshots start with ${id}`, { hint: LIST_HINT });
   if (chosen !== undefined) return ok({ snapshot: chosen, passedOver: [], warnings: [] });
   if (unreadable[0] !== undefined) return err(unreadable[0].error);
@@ -136,7 +138,7 @@ function chooseNewestSnapshot(
   });
   if (choice.snapshot !== undefined) return ok({ ...choice, snapshot: choice.snapshot });
   return fail("no-backup", `this cluster has no copy of ${target.name} that has files`, {
-    hint: `to restore an empty copy, or one of another claim or cluster, ${LIST_HINT} and pass --snapshot ID`,
+    hint: `to restore a safety copy, an empty one, or one of another claim or cluster, ${LIST_HINT} and pass --snapshot ID`,
   });
 }
 
@@ -194,7 +196,11 @@ async function planFromCopies(
   if (!catalog.ok) return catalog;
   const { locked, otherClusters, snapshots } = catalog.value;
   if (locked.length > 0) return ok({ locked, items: [], warnings: [] });
-  if (id !== undefined && otherClusters.length > 0 && !snapshots.some((each) => each.id.startsWith(id)))
+  if (
+    id !== undefined &&
+    otherClusters.length > 0 &&
+    !listAllCopies(catalog.value).some((each) => each.id.startsWith(id))
+  )
     return ok({ locked: otherClusters, items: [], warnings: [] });
   const repository = readRepositoryIdentity(ports.state)?.name;
   const choice =
@@ -207,10 +213,12 @@ async function planFromCopies(
   const good = snapshots.filter(
     (each) => each.isEmpty !== true && isOfCluster(each, clusterId) && !passedOver.includes(each),
   );
+  const safetyCopies = catalog.value.safetyCopies.filter((each) => isOfCluster(each, clusterId));
   const warnings = [
     ...describeOrigin(target, snapshot),
     ...choice.value.warnings,
     ...listDoubtsAboutCopy(item, id === undefined ? good : []),
+    ...describeNewerSafetyCopy(item, id === undefined ? safetyCopies : []),
   ];
   // An older cctl shows no conflicts.
   if (conflict !== undefined && conflict.chosen === undefined)

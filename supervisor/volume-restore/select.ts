@@ -80,6 +80,17 @@ export function listDoubtsAboutCopy(item: VolumeRestoreItem, snapshots: readonly
   ].filter((doubt) => doubt !== undefined);
 }
 
+/** Warns of a safety copy that has later data than the item gets. `safetyCopies` are the cluster's, newest first. */
+export function describeNewerSafetyCopy(
+  { name, snapshot: chosen, action }: VolumeRestoreItem,
+  safetyCopies: readonly VolumeSnapshot[],
+): readonly string[] {
+  const copy = safetyCopies.find((each) => each.name === name);
+  if (copy === undefined || action === "keep" || (chosen && compareNewestFirst(chosen, copy) <= 0)) return [];
+  const command = `cctl volume restore NODE ${name} --snapshot ${formatSnapshotId(copy)}`;
+  return [`${name} has a later safety copy from before it was erased (${describeCopy(copy)}); to get that: ${command}`];
+}
+
 function compareWithOtherMachine(
   name: string,
   chosen: VolumeSnapshot | undefined,

@@ -26,7 +26,14 @@ import {
 import { checkPromises } from "./promises.ts";
 import { cleanUpStaging, createEmptyVolume } from "./put-in-place.ts";
 import { restoreCopy, toRestoredOrigin } from "./restore-copy.ts";
-import { isSnapshotOf, listDoubtsAboutCopy, listGenerations, listRestoreTargets, mayHoldNewerCopy } from "./select.ts";
+import {
+  describeNewerSafetyCopy,
+  isSnapshotOf,
+  listDoubtsAboutCopy,
+  listGenerations,
+  listRestoreTargets,
+  mayHoldNewerCopy,
+} from "./select.ts";
 
 export interface MachineRestorePlan extends VolumeRestorePlan {
   /** The copies that this machine may use, newest first. */
@@ -115,6 +122,8 @@ async function planFromCatalog(
   const warnings = unreadable.map(({ error }) => `newer copies may be missing: ${summarize(error)}`);
   const isInLine = (copy: VolumeSnapshot): boolean => !passedOver.has(copy);
   warnings.push(...notes, ...items.flatMap((item) => listDoubtsAboutCopy(item, good.filter(isInLine))));
+  const safetyCopies = catalog.safetyCopies.filter((each) => isOfCluster(each, scope.clusterId));
+  warnings.push(...items.flatMap((item) => describeNewerSafetyCopy(item, safetyCopies)));
   if (unused.size > 0)
     warnings.push(`not restored, because the cluster or the document does not have them: ${[...unused].join(", ")}`);
   const conflicts = decisions.flatMap(({ conflict }) => conflict ?? []);

@@ -10,7 +10,7 @@ import type { ChangingCommand } from "./table.ts";
 export const PLAIN_FLAGS: Readonly<Record<string, string>> = {
   "access ssh add": "key",
   "access ssh revoke": "key",
-  "addon remove": "plan",
+  "addon remove": "no-backup, plan",
   apply: "if-match, kubernetes, no-backup, own-patch",
   backup: "recipient",
   "backup run": "file",
@@ -37,7 +37,7 @@ export const PLAIN_FLAGS: Readonly<Record<string, string>> = {
   "peer private-key": "confirm-within, overlay",
   "peer remove": "confirm-within, overlay",
   "pki revoke": "file, serial",
-  reset: "confirm",
+  reset: "confirm, no-backup",
   restart: "unit",
   restore: "allow-version-skew, key, kubernetes, prefer, timeout, volume-data",
   rollback: "settle, via",
@@ -106,7 +106,7 @@ export const FLAG_ROWS: readonly ChangingCommand[] = [
     responses: { "GET /v1/unlock": LOCKED_NODE },
   },
   { ...RESET, line: "reset n1 --clone" },
-  { ...RESET, line: "reset n1 --destroy-cluster --keep-claim --wipe-disks" },
+  { ...RESET, line: "reset n1 --destroy-cluster --keep-claim --wipe-disks --wipe-volumes" },
   { ...RESTORE, line: "restore n4 /backup.age --config /n1.yaml" },
   { ...RESTORE, line: "restore n4 /backup.age --rehearse" },
   { ...ROLLBACK, line: "rollback n1 --ignore-cluster" },
@@ -126,7 +126,7 @@ export const FLAG_ROWS: readonly ChangingCommand[] = [
     responses: { "POST /v1/volume-restore": { items: [{ name: "shop/data", action: "empty" }] } },
   },
   {
-    line: "volume restore n1 shop/data --stop-pods",
+    line: "volume restore n1 shop/data --stop-pods --no-backup",
     plan: "Deployment shop/web",
     responses: {
       "POST /v1/volume-restore": { items: [{ name: "shop/data", action: "overwrite", snapshot: {} }] },

@@ -171,7 +171,11 @@ export const CHANGING_COMMANDS: readonly ChangingCommand[] = [
   {
     line: "volume restore n1 shop/data",
     plan: "shop/data",
-    responses: { "POST /v1/volume-restore": { items: [{ name: "shop/data", action: "overwrite", snapshot: {} }] } },
+    responses: {
+      "POST /v1/volume-restore": { items: [{ name: "shop/data", action: "overwrite", snapshot: {} }] },
+      "GET /v1/volume-backup": { schedule: "daily", makesSafetyCopies: true },
+    },
+    refusals: [{ responses: { "GET /v1/volume-backup": { schedule: undefined } } }],
   },
   { line: "worker-config n1 --name w1" },
 ];

@@ -1,4 +1,4 @@
-// budget: 3000 s
+// budget: 3600 s
 /**
  * Tests resetting a node, first keeping its data disks and then wiping them. One system disk and two data disks are
  * used, and each test continues from the previous one. QEMU is restarted instead of rebooting the guest, because the
@@ -32,6 +32,7 @@ const document = `${MIRRORED_NODE_DOCUMENT.replace("/var/lib/k0s", "/srv/data\n 
     generateKey: true
 `;
 
+const VOLUME = "/var/lib/volumes/pvc-1_shop_db";
 const BOOT_MS = 600_000;
 const SERVICE_MS = 900_000;
 const SERIALS = ["data-a", "data-b"] as const;
@@ -174,7 +175,10 @@ describe("reset with its data disks kept", () => {
 describe("reset with its data disks wiped", () => {
   test("completes the reset and wipes the array even if k0s reset fails", async () => {
     await enableSimulatorFault(machine().shell, "reset-busy");
-    await reset("second", "--wipe-disks");
+    await machine().shell.must(
+      `mkdir -p ${VOLUME}; printf 'orders-of-%s-shop\\n' $(seq 5000 | sed 's/.*/the/') >${VOLUME}/rows; sync`,
+    );
+    expect(await reset("second", "--wipe-disks")).toContain("`cctl reset --wipe-volumes` erases it");
     const { shell } = await powerOn("third");
     expect((await readNodeDatabaseRows(shell)).owned).toEqual([]);
     for (const serial of SERIALS) {
@@ -184,4 +188,21 @@ describe("reset with its data disks wiped", () => {
     expect(await shell.must("ls -A /var/lib/k0s")).toBe("");
     expect(await readStatus("third")).toMatchObject({ bootstrapped: false });
   }, 1_500_000);
+});
+
+describe("reset with its volumes wiped", () => {
+  test("deletes the volume that --wipe-disks has kept, and leaves none of its blocks on the system disk", async () => {
+    // The pattern keeps the marker out of everything but the volume.
+    const countMarkers = "sync; grep -ac 'orders-of-[t]he-shop' $(findmnt -no SOURCE /var | cut -d[ -f1) || true";
+    expect(await machine().shell.must(`head -1 ${VOLUME}/rows`)).toBe("orders-of-the-shop");
+    expect(await machine().shell.must(countMarkers, BOOT_MS)).not.toBe("0");
+    const { hostname } = await readStatus("third");
+    const argv = ["reset", "third", "--wipe-volumes", "--confirm", hostname];
+    expect((await operator.cctl(argv, BOOT_MS)).stderr).toContain("refusing to erase shop/db without a copy");
+    await operator.must([...argv, "--no-backup"], BOOT_MS);
+    await machine().waitExit(420_000);
+    const { shell } = await powerOn("fourth");
+    expect(await shell.must("ls -A /var/lib/volumes")).toBe("");
+    expect(await shell.must(countMarkers, BOOT_MS)).toBe("0");
+  }, 2_000_000);
 });

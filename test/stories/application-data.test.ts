@@ -137,7 +137,7 @@ test("a machine that still runs copies its volumes before it is replaced, and is
   const plan = async (flags: string) => (await site.apply(`--replace w1 --dry-run ${flags}`)).all;
   expect(await plan("--volume-data none")).not.toContain("copy the volumes");
   copyProblem = "the bucket is full";
-  expect((await site.apply("--replace w1 --yes")).err).toMatch(/the bucket is full[^]*--prefer w1:shop\/db=backup/);
+  expect((await site.apply("--replace w1 --yes")).err).toMatch(/the bucket is full[^]*--no-backup/);
   expect(site.log.splice(0)).toEqual([`copy ${DB.path} on w1`]);
   expect(await plan("--prefer w1:shop/db=backup")).toMatch(/shop\/db: NOT copied again(?![^]*copy the volumes)/);
   copyProblem = undefined;

@@ -26,7 +26,7 @@ setDefaultTimeout(300_000);
 testSeed();
 
 const RESTORE = "restore n3 /n1.age --config /n3.yaml --yes";
-const RESTORE_CLAIM = "volume restore n3 shop/db --yes";
+const RESTORE_CLAIM = "volume restore n3 shop/db --no-backup --yes";
 const POD_MOUNT = "/var/lib/kubelet/pods/1f3a/volumes/kubernetes.io~local-volume/pvc-1";
 
 /** Chooses one point in each of `count` equal parts of 1 to `total`. */
@@ -269,7 +269,7 @@ describe("a node in service", () => {
     const listed = await expectCctl(node, "volume snapshots n3 shop/db --output json");
     const { snapshots } = JSON.parse(listed) as VolumeSnapshotsAnswer;
     expect(snapshots.map((each) => each.node)).toEqual(["n2", "n1"]);
-    const command = `volume restore n3 shop/db --snapshot ${snapshots[1]?.id.slice(0, 8)}`;
+    const command = `volume restore n3 shop/db --no-backup --snapshot ${snapshots[1]?.id.slice(0, 8)}`;
     expect((await node.cctl(command, { answers: ["n"] })).all).toMatch(/REPLACING its current data[^]*not confirmed/);
     const passwords = Object.fromEntries(snapshots.map(({ repository }) => [repository, PASSWORD]));
     const unconfirmed = await node.api().call("POST", "/v1/volume-restore", { json: { target: "shop/db", passwords } });
@@ -277,9 +277,11 @@ describe("a node in service", () => {
     expect(await expectCctl(node, `${command.replace("/db", "/photos")} --dry-run`)).toContain("copy is of shop/db");
     expect(await expectCctl(node, "volume restore n3 shop/db --snapshot 0000", 1)).toContain("a snapshot 0000");
     expect(await expectCctl(node, "volume restore n3 /etc --yes", 1)).toContain("/etc is neither a claim");
+    // This machine has no backup unit. test/container/applications/restore.ts makes the safety copy.
+    expect(await expectCctl(node, "volume restore n3 shop/db --yes", 1)).toContain("refusing to erase shop/db");
     expectUnchanged();
     await expectCctl(node, `${command} --yes`);
-    await expectCctl(node, `volume restore n3 ${NAMED} --yes`);
+    await expectCctl(node, `volume restore n3 ${NAMED} --no-backup --yes`);
     await expectAllRestored(node, TREES.oldDatabase);
 
     const [discarded, restored] = snapshots.map(({ id }) => id.slice(0, 8));

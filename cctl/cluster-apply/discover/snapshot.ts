@@ -3,7 +3,7 @@ import { ok } from "../../../lib/core/result.ts";
 import { type ClusterMember, type Known, listMembers, runsControlPlane } from "../../engine/model.ts";
 import { readClusterState } from "../../engine/snapshot.ts";
 import type { ClusterSnapshot, InspectedMachine, RenderedMachine } from "../model.ts";
-import { addLastCopies } from "../plan/departure-volumes.ts";
+import { addVolumeCopies } from "../plan/departure-volumes.ts";
 import { refuseFoundMachines } from "../plan/identity.ts";
 import { findMissingMoveAll } from "../plan/move-all.ts";
 import { chooseFounder, keepsItsDocument } from "../plan/select.ts";
@@ -76,7 +76,7 @@ async function inspectCluster(
   return ok({
     ...planned,
     machines,
-    departures: addLastCopies({ departures, machines, request }, session.volumeData.mode),
+    departures: addVolumeCopies({ departures, machines, request }, session.volumeData.mode),
     applications,
     isUnfinished,
     vrrpPassword,

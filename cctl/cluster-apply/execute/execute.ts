@@ -39,7 +39,7 @@ export function executeClusterPlan(session: ApplySession, plan: ClusterPlan): Pr
     "remove-members": (run, phase) => removeMembers(session, run, plan, phase),
     "roll-back": rollBackInterruptedChanges,
     drain: drainMachines,
-    "last-copy": makeLastCopies,
+    "last-copy": (run, phase) => makeLastCopies(session, run, phase),
     reset: (run, phase) => resetMachines(session, run, phase),
     move: (run, phase) => executeMoves(session, run, phase),
     "reboot-moved": executeReboots,

@@ -1,5 +1,5 @@
 /** Executes the phases that take machines out of the cluster. Each can be repeated after an interruption. */
-import { type AppError, fail, hasErrorCode } from "../../../lib/core/app-error.ts";
+import { type AppError, fail, formatErrorOnOneLine, hasErrorCode } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import { resetNode } from "../../actions/reset-node.ts";
 import { copyVolumes, reportCopies } from "../../applications/copy.ts";
@@ -7,7 +7,9 @@ import { failuresToResult } from "../../engine/execute.ts";
 import { forEachNode } from "../../engine/for-each-node.ts";
 import { drainNodes, removeMember } from "../../engine/members.ts";
 import type { Run } from "../../engine/run.ts";
+import { makeSafetyCopies } from "../../erasure/copy.ts";
 import { MAX_CONCURRENT_NODES } from "../../nodes/many-nodes.ts";
+import { printWarnings } from "../../shell/print-warnings.ts";
 import type { ClusterPlan, Departure, DeparturePhase } from "../model.ts";
 import type { ApplySession } from "../session.ts";
 import { saveDeparture } from "./save-machines.ts";
@@ -28,6 +30,7 @@ export async function drainMachines(run: Run, { nodes }: DeparturePhase<"drain">
 }
 
 export async function makeLastCopies(
+  { request }: ApplySession,
   run: Run,
   { nodes }: DeparturePhase<"last-copy">,
 ): Promise<Result<void, AppError>> {
@@ -36,13 +39,16 @@ export async function makeLastCopies(
     const machine = { label, client, status };
     return (lastCopy?.volumes ?? []).map((state) => ({ name: state.name, path: state.path, node, machine, state }));
   });
-  const copied = await copyVolumes(run, volumes);
-  if (copied.ok) return ok(void reportCopies(run, volumes, copied.value));
-  const example = `${volumes[0]?.node}:${volumes[0]?.name}=backup`;
-  return fail(copied.error.code, "the volumes were not copied, so no machine was reset", {
-    cause: copied.error,
-    hint: `fix the cause and run the same command again; to give up a volume's changes since its last copy, name it, as in --prefer ${example}`,
-  });
+  const copied = volumes.length === 0 ? ok([]) : await copyVolumes(run, volumes);
+  if (copied.ok) reportCopies(run, volumes, copied.value);
+  else if (request.skipsBackup === true)
+    printWarnings(run.context.io, [`going on without a last copy: ${formatErrorOnOneLine(copied.error)}`]);
+  else
+    return fail(copied.error.code, "the volumes were not copied, so no machine was reset", {
+      cause: copied.error,
+      hint: "fix the cause and run the same command again; to give up the changes since the last backup, pass --no-backup",
+    });
+  return makeSafetyCopies(run.context, { copies: nodes.flatMap(({ erasure }) => erasure?.copies ?? []) });
 }
 
 export async function resetMachines(

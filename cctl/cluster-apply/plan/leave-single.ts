@@ -71,6 +71,8 @@ function listCommands(
   const reset = `cctl reset ${node} --destroy-cluster`;
   return [
     `cctl cluster render -f ${shellQuote(file)} --out documents`,
+    // The restore does not take the safety copies of the reset.
+    ...(status.volumeBackup?.schedule === undefined ? [] : [`cctl volume backup ${node}`]),
     `cctl backup ${node} --file ${backup}`,
     // An encrypted node loses its claim together with its keys.
     ...(status.encryption === undefined ? [`${reset} --keep-claim`] : [reset, `cctl enroll ${node}`]),

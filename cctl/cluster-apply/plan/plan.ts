@@ -48,7 +48,7 @@ export function planCluster(found: ClusterSnapshot): ClusterPlan {
   const leaving = [
     rebootMovedMachines(snapshot),
     drainLeavingMachines(snapshot),
-    copyReplacedVolumes(snapshot),
+    copyLeavingVolumes(snapshot),
     resetLeavingMachines(snapshot),
     removeResetMembers(snapshot),
   ];
@@ -137,8 +137,10 @@ function drainLeavingMachines(snapshot: ClusterSnapshot): ApplyPhase {
   return { kind: "drain", nodes, stops: [], steps: [`drain ${formatOneAtATime(nodes)}`] };
 }
 
-function copyReplacedVolumes({ departures }: ClusterSnapshot): ApplyPhase {
-  const nodes = departures.filter(({ lastCopy }) => (lastCopy?.volumes.length ?? 0) > 0);
+function copyLeavingVolumes({ departures }: ClusterSnapshot): ApplyPhase {
+  const nodes = departures.filter(
+    ({ lastCopy, erasure }) => (lastCopy?.volumes[0] ?? erasure?.copies[0]) !== undefined,
+  );
   return { kind: "last-copy", nodes, stops: [], steps: [`copy the volumes of ${formatLabels(nodes)}`] };
 }
 

@@ -13,6 +13,9 @@ const [PLAN_STOP, PLAN_RESTORE] = [`${STOP}?dryRun=true`, `${RESTORE}?dryRun=tru
 const DB = "StatefulSet shop/db";
 const SNAPSHOT = { id: "5c1f09ab77", at: "2026-01-01T00:00:00Z", sizeBytes: 1 };
 const ITEM = { name: "shop/data", path: "/v/pvc-1_shop_data", action: "overwrite", snapshot: SNAPSHOT };
+const COPY = "POST /v1/volume-backup";
+const BACKUP = { schedule: "daily", makesSafetyCopies: true, volumes: [], isRunning: false };
+const COPIED = { id: "task1", volumes: [{ path: ITEM.path, good: { snapshot: "5afe0c0b77" } }] };
 const COMMAND = "cctl volume restore w1 shop/data --snapshot 5c1f09ab --stop-pods";
 const IN_USE = { status: 409, reason: "in-use", error: "shop/data is in use by container a\n  hint: --stop-pods" };
 const API_DOWN = { status: 503, reason: "kubernetes", error: "connection refused" };
@@ -34,6 +37,8 @@ async function restore(overrides: Responses = {}, flags = ["--yes"], options: Cc
     [PLAN_RESTORE]: [{ locked: [], items: [ITEM], warnings: [] }],
     [PLAN_STOP]: [{ workloads: [DB], pods: ["shop/db-0"] }],
     [STOP]: [{ workloads: [DB], pods: [] }],
+    [COPY]: [{ id: COPIED.id }],
+    "GET /v1/volume-backup": [{ ...BACKUP, lastCopy: COPIED }],
     [RESTORE]: [{ operation: "op1" }],
     [START]: [{ workloads: [DB] }],
     "GET /v1/operations": [{ operations: [] }],
@@ -54,7 +59,8 @@ async function restore(overrides: Responses = {}, flags = ["--yes"], options: Cc
       async call({ method, path, body, onLine }) {
         const request = `${method} ${path.replace(/\?follow.*/, "")}`;
         if (typeof body === "string") bodies.set(request, JSON.parse(body));
-        if (onLine !== undefined || [STOP, RESTORE, START].includes(request)) log.push(`${machine?.name} ${request}`);
+        if (onLine !== undefined || [STOP, COPY, RESTORE, START].includes(request))
+          log.push(`${machine?.name} ${request}`);
         const queue: Responses[string] = responses[`${machine?.name} ${request}`] ??
           responses[request] ?? [{ ...machine }];
         const response = (queue.length > 1 ? queue.shift() : queue[0]) ?? {};
@@ -86,6 +92,7 @@ test("stops through a controller of the worker's cluster, waits for the pods and
     0,
     [
       ...Array.from({ length: 4 }, () => `c2 ${STOP}`),
+      `w1 ${COPY}`,
       `w1 ${RESTORE}`,
       `w1 ${RESTORE}`,
       "w1 GET /v1/operations/op1",
@@ -96,6 +103,17 @@ test("stops through a controller of the worker's cluster, waits for the pods and
   expect(out).toMatch(/stopped during the restore:\n {4}- StatefulSet shop\/db\nstopped Stateful[^]*started Stateful/);
   expect(bodies.get(STOP)).toEqual({ holder: "volume restore shop/data", command: COMMAND, claims: ["shop/data"] });
   expect(bodies.get(RESTORE)).toMatchObject({ target: ITEM.path, snapshot: SNAPSHOT.id, overwrite: true });
+  expect(bodies.get(COPY)).toEqual({ task: "copy", copy: { paths: [ITEM.path], held: [SNAPSHOT.id], isSafety: true } });
+});
+
+test("replaces no data if its safety copy fails, unless --no-backup skips that", async () => {
+  const failing = { "GET /v1/volume-backup": [{ ...BACKUP, lastCopy: { ...COPIED, problem: "the bucket is full" } }] };
+  const { err, log } = await restore(failing);
+  expect(err).toMatch(/nothing was erased[^]*the bucket is full[^]*--no-backup/);
+  expect(log.slice(-2)).toEqual([`w1 ${COPY}`, `c1 ${START}`]);
+  const forced = await restore(failing, ["--yes", "--no-backup"]);
+  expect([forced.status, forced.bodies.has(COPY)]).toEqual([0, false]);
+  expect(forced.bodies.get(STOP)).toMatchObject({ command: `${COMMAND} --no-backup` });
 });
 
 test.each(["disk", "0badc0de", "shop/data=disk", "shop/other=backup"])(
@@ -134,10 +152,16 @@ test("names the command that continues if the pods stay stopped, and that waits 
     /restored the volume, but failed to start[^]*--stop-pods/,
   );
   const again = await restore({
-    "GET /v1/operations": [{ operations: [operation("op0", "running")] }],
+    "GET /v1/operations": [
+      ...Array.from({ length: 2 }, () => ({ operations: [operation("op0", "running")] })),
+      { operations: [] },
+    ],
     "GET /v1/operations/op0": [operation("op0", "failed")],
   });
-  expect([again.status, again.log.slice(2, 4)]).toEqual([0, ["w1 GET /v1/operations/op0", `w1 ${RESTORE}`]]);
+  expect([again.status, again.log.slice(2, 5)]).toEqual([
+    0,
+    ["w1 GET /v1/operations/op0", `w1 ${COPY}`, `w1 ${RESTORE}`],
+  ]);
 });
 
 const UNKNOWN_FIELD = { severity: "error", code: "unknown-key", path: [], message: 'Unrecognized key: "ignoreMounts"' };

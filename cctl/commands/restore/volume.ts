@@ -19,8 +19,11 @@ import { isUnknownBodyField } from "../../client/too-old.ts";
 import { followOperation } from "../../shell/follow.ts";
 import { printIfText } from "../../shell/print-response.ts";
 import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
+import { NO_BACKUP_FLAG } from "../../cli/no-backup-flag.ts";
+import { makeSafetyCopies, planErasureOnNode } from "../../erasure/copy.ts";
+import { type ErasurePlan, formatErasurePlan } from "../../erasure/plan.ts";
 import { PREFER_FLAG, readPreferFlag } from "../../cli/prefer-flag.ts";
-import { restoreStoppedVolume } from "../../actions/restore-stopped-volume.ts";
+import { restoreStoppedVolume, waitForEarlierRestore } from "../../actions/restore-stopped-volume.ts";
 import {
   type VolumeDataOptions,
   decryptPasswords,
@@ -57,6 +60,7 @@ export const volumeRestoreCommands: readonly CctlCommand[] = [
       PREFER_FLAG,
       { name: "empty", help: "Create a missing volume without data, so that its pods can start" },
       { name: "stop-pods", help: "Stop the workloads that use the claim, and start them afterwards" },
+      NO_BACKUP_FLAG,
       BACKUP_KEY_FLAG,
       { name: "dry-run", help: "Show which copy would be restored" },
     ],
@@ -69,8 +73,19 @@ function parseTarget(text: string): Result<string, AppError> {
   return fail("usage", `expected NAMESPACE/CLAIM or an absolute path, got ${JSON.stringify(text)}`);
 }
 
-const describeSnapshot = ({ isOfOtherCluster, clusterId, isFromFuture, isEmpty }: VolumeSnapshot): string =>
-  [isOfOtherCluster && `another cluster (${clusterId})`, isFromFuture && "dated in the future", isEmpty && "no files"]
+const describeSnapshot = ({
+  isOfOtherCluster,
+  clusterId,
+  isFromFuture,
+  isEmpty,
+  isSafetyCopy,
+}: VolumeSnapshot): string =>
+  [
+    isOfOtherCluster && `another cluster (${clusterId})`,
+    isFromFuture && "dated in the future",
+    isEmpty && "no files",
+    isSafetyCopy && "safety copy",
+  ]
     .filter(Boolean)
     .join(", ");
 
@@ -142,9 +157,13 @@ async function restoreVolume(context: CctlContext, args: ParsedArguments): Promi
     const isOpen = planned.value.json.conflicts?.some(({ chosen }) => chosen === undefined) === true;
     const followed = isOpen ? ok(undefined) : checkPreferencesFollowed(prefer.value, item);
     if (!followed.ok) return followed;
-    const formatCommand = (): string =>
-      formatRepeatCommand(client, target.value, item, flags.get(BACKUP_KEY_FLAG.name));
-    const stop = stopsPods ? await planPodStop(context, client, item.name, formatCommand()) : ok(undefined);
+    // The data that a deleted claim replaces is only moved aside.
+    const isErasing = item.action === "overwrite" && item.snapshot?.isDeleted !== true;
+    const erased = isErasing ? [{ name: item.name, path: item.path }] : [];
+    const erasure = await planErasureOnNode(client, erased, args);
+    if (!erasure.ok) return erasure;
+    const command = formatRepeatCommand(client, target.value, item, flags);
+    const stop = stopsPods ? await planPodStop(context, client, item.name, command) : ok(undefined);
     if (!stop.ok) return stop;
     const workloads = stop.value?.workloads ?? [];
     const { passwords, json } = planned.value;
@@ -152,21 +171,32 @@ async function restoreVolume(context: CctlContext, args: ParsedArguments): Promi
     const chosen = requireChoices(conflicts, { isShown: true });
     const lines = [
       ...formatRestoreComparison({ volumes: listVolumeRestoreLines(json, client.name), conflicts }),
+      ...formatErasurePlan(erasure.value),
       ...formatPlanSection("stopped during the restore", workloads),
     ];
     const output = stopsPods ? { data: { ...json, workloads } } : { response: planned.value };
-    const question = chooseQuestion(item, snapshot !== undefined);
+    const question = chooseQuestion(item, erasure.value, snapshot !== undefined);
     return ok({
       text: [`plan for ${client.label}`, ...lines, ""].join("\n"),
       ...output,
-      error: chosen.ok ? undefined : chosen.error,
+      error: chosen.ok ? erasure.value.error : chosen.error,
       question: question ?? (workloads.length > 0 ? `Stop the pods of ${item.name} and restore the copy` : undefined),
       async execute() {
-        const restoreStopped = async (): Promise<Result<unknown, AppError>> =>
-          printIfRestored(context, item, await restoreStoppedVolume(context, client, { ...toBody(item), passwords }));
-        const restored = await (stop.value === undefined
-          ? restorePlannedVolume(context, client, options.value, item, passwords)
-          : runWithStoppedPods(context, stop.value, restoreStopped));
+        const copyAndRestore = async (): Promise<Result<unknown, AppError>> => {
+          const idle = stopsPods ? await waitForEarlierRestore(context, client) : ok(undefined);
+          const held = item.snapshot === undefined ? [] : [item.snapshot.id];
+          const copied = idle.ok ? await makeSafetyCopies(context, erasure.value, held) : idle;
+          if (!copied.ok) return copied;
+          if (!stopsPods) return restorePlannedVolume(context, client, options.value, item, passwords);
+          return printIfRestored(
+            context,
+            item,
+            await restoreStoppedVolume(context, client, { ...toBody(item), passwords }),
+          );
+        };
+        const restored = await (stop.value
+          ? runWithStoppedPods(context, stop.value, copyAndRestore)
+          : copyAndRestore());
         return restored.ok ? ok({ text: "", ...output }) : restored;
       },
     });
@@ -192,16 +222,28 @@ function checkPreferencesFollowed(
 }
 
 /** Names the snapshot, because a newer copy may exist by the time the command is repeated. */
-function formatRepeatCommand(client: NodeClient, target: string, item: VolumeRestoreItem, key?: string): string {
+function formatRepeatCommand(
+  client: NodeClient,
+  target: string,
+  item: VolumeRestoreItem,
+  flags: ParsedArguments["flags"],
+): string {
+  const key = flags.get(BACKUP_KEY_FLAG.name);
   const source = item.snapshot === undefined ? ["--empty"] : ["--snapshot", formatSnapshotId(item.snapshot)];
   const words = [client.name, target, ...source, ...(key === undefined ? [] : ["--key", key]), "--stop-pods"];
+  if (flags.has(NO_BACKUP_FLAG.name)) words.push(`--${NO_BACKUP_FLAG.name}`);
   return `cctl volume restore ${words.map(shellQuote).join(" ")}`;
 }
 
-function chooseQuestion({ name, action, snapshot }: VolumeRestoreItem, isNamed: boolean): string | undefined {
+function chooseQuestion(
+  { name, action, snapshot }: VolumeRestoreItem,
+  { copies }: ErasurePlan,
+  isNamed: boolean,
+): string | undefined {
   if (action === "empty") return `Start ${name} without its data`;
   if (snapshot?.isDeleted === true) return `Bring the deleted data back into ${name}`;
-  if (action !== "restore") return `Delete the current data of ${name} and restore the copy`;
+  if (action !== "restore")
+    return `Delete the current data of ${name} ${copies.length > 0 ? "after a safety copy" : "WITHOUT A SAFETY COPY"}, and restore the copy`;
   return snapshot?.isFromFuture === true && !isNamed ? `Restore ${name} from a copy with a future date` : undefined;
 }
 

@@ -16,6 +16,9 @@ const resetSchema = z.strictObject({
     .optional()
     .meta({ description: "the node's hostname, as confirmation; not required with dryRun" }),
   wipeDisks: z.boolean().optional().meta({ description: "wipe the node's data disks instead of keeping them" }),
+  wipeVolumes: z.boolean().optional().meta({
+    description: "erase the volumes on the system disk instead of keeping them, and discard the freed blocks",
+  }),
   destroyCluster: z.boolean().optional().meta({ description: "allow the reset even if it destroys the cluster" }),
   clone: z.boolean().optional().meta({
     description:
@@ -85,6 +88,7 @@ async function handleReset({
   }
   const request = {
     isWipingDisks: body.wipeDisks === true,
+    isWipingVolumes: body.wipeVolumes === true,
     mayDestroyCluster: body.destroyCluster === true,
     shouldKeepClaim: body.keepClaim === true,
     ...(body.clone === true ? { isClone: true as const } : {}),
@@ -94,13 +98,23 @@ async function handleReset({
     return problem(CONFLICT_CODES.includes(planned.error.code) ? 409 : 503, formatErrorForResponse(planned.error), {
       reason: planned.error.code,
     });
-  const { leave, erase, kept, left, skipped, isKeepingClaim: keepsClaim } = planned.value.plan;
+  const { leave, erase, kept, left, skipped, erasedVolumes, isKeepingClaim: keepsClaim } = planned.value.plan;
   const text = services.state.baseline.get()?.document.text;
   const running = text === undefined ? undefined : services.config.parse(text, NOW_MS_FOR_APPLIED_DOCUMENT).document;
   const lostTunnel = running === undefined ? [] : describeTunnelLostInReset(running, requestContext);
   const erased = [...lostTunnel, ...planned.value.plan.erased];
   const steps = [...leave, ...erase].map(({ id, title }) => ({ id, title }));
-  const response: ResetAnswer = { status: "planned", hostname, keepsClaim, erased, kept, left, skipped, steps };
+  const response: ResetAnswer = {
+    status: "planned",
+    hostname,
+    keepsClaim,
+    erasedVolumes,
+    erased,
+    kept,
+    left,
+    skipped,
+    steps,
+  };
   if (isDryRun) return jsonResponse(200, response);
   const started = await service.begin(request, planned.value, requester);
   if (started.ok)

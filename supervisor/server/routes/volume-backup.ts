@@ -38,7 +38,14 @@ export const VOLUME_BACKUP_ROUTES: readonly Route[] = [
         .enum(["backup", "check", "copy"])
         .meta({ description: "`check` reads and verifies the node's whole repository" }),
       copy: z
-        .strictObject({ paths: z.array(z.string()).min(1), held: z.array(z.string()) })
+        .strictObject({
+          paths: z.array(z.string()).min(1),
+          held: z.array(z.string()),
+          isSafety: z
+            .boolean()
+            .optional()
+            .meta({ description: "makes safety copies, which a restore takes only by their ID" }),
+        })
         .optional()
         .meta({ description: "for `copy`: the volumes' directories, and the earlier snapshots that must not expire" }),
     }),

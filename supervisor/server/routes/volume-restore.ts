@@ -17,6 +17,7 @@ import { readIdentityStatus } from "../../status/identity.ts";
 import { addRepositoryPasswords, prepareVolumeRestore, readRestoreIdentity } from "../../volume-restore/first-boot.ts";
 import { planOneVolume, readOwnCatalog } from "../../volume-restore/one-volume.ts";
 import { startVolumeRestore } from "../../volume-restore/operation.ts";
+import { listAllCopies } from "../../volume-restore/catalog.ts";
 import { listPromises } from "../../volume-restore/promises.ts";
 import { existingDataFailure } from "../../volume-restore/put-in-place.ts";
 import { planMachineRestore } from "../../volume-restore/whole-machine.ts";
@@ -180,7 +181,8 @@ export const VOLUME_RESTORE_ROUTES: readonly Route[] = [
       const { clusterID: clusterId } = await readIdentityStatus(ports.host, document.role);
       const catalog = await readOwnCatalog(ports, document, { ...body, clusterId });
       if (!catalog.ok) return refuse(catalog.error);
-      const { locked, otherClusters, snapshots, unreadable } = catalog.value;
+      const { locked, otherClusters, unreadable } = catalog.value;
+      const snapshots = listAllCopies(catalog.value);
       if (snapshots.length === 0 && unreadable[0] !== undefined) return refuse(unreadable[0].error);
       const warnings = unreadable.map(({ error }) => formatErrorOnOneLine(error));
       return jsonResponse(200, { locked, otherClusters, snapshots, warnings });

@@ -149,7 +149,9 @@ async function expectKubectlDeletesData(site: LifeSite): Promise<void> {
 }
 
 async function expectRemovalDeletesData(site: LifeSite): Promise<void> {
-  await runCctlOrThrow(site.lab.operator, ["addon", "remove", "s1", "shop", "--yes"]);
+  const refused = runCctlOrThrow(site.lab.operator, ["addon", "remove", "s1", "shop", "--yes"]);
+  await expect(refused).rejects.toThrow("refusing to erase shop/data-db-0");
+  await runCctlOrThrow(site.lab.operator, ["addon", "remove", "s1", "shop", "--no-backup", "--yes"]);
   await expectDirectoryDeleted(site, "data-db-0");
   expect(await listVolumes(site)).toContain("shop/uploads (kept)");
 }

@@ -78,6 +78,12 @@ export async function expectClaimRestoredAlone(site: LifeSite): Promise<void> {
   expect(await runInVolume(site, "cat marked/file")).toBe("second\n");
   expect((await killDuringDownload("corium-apid")).exitCode).toBe(0);
   expect(await runInVolume(site, DESCRIBE_FILES)).toBe(before);
+
+  const all = await operator.must(["volume", "snapshots", node.name, CLAIM, "--output", "json"]);
+  const safety = (JSON.parse(all) as VolumeSnapshotsAnswer).snapshots.find(({ isSafetyCopy }) => isSafetyCopy);
+  await runCctlOrThrow(operator, restore.with(restore.indexOf(id), safety?.id ?? ""));
+  expect(await runInVolume(site, "cat marked/file")).toBe("second\n");
+  await runCctlOrThrow(operator, [...restore, "--no-backup"]);
   await scale(1);
   await waitForRowAfter(site, await waitForRowAfter(site, 0));
 }
