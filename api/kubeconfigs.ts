@@ -18,7 +18,7 @@ export interface KubeconfigGrant {
   readonly issuedBy: string;
   /** Absent if the record in the cluster is damaged. */
   readonly expiresAt?: string;
-  /** `revoking` means that its operator is revoked, and that the controller has yet to remove the grant. */
+  /** `revoking` means that it or its operator is revoked, and that the controller has yet to remove the grant. */
   readonly state: "valid" | "expired" | "revoking" | "revoked";
 }
 

@@ -32,6 +32,7 @@ import { runApplyOperation, runNodeUpdateOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
 import { addPruningToPlan, lintIdlePrunes } from "../prune/check.ts";
 import { findApplyRefusal } from "../refusal.ts";
+import { withoutRevokedSshKeys } from "../revoked-ssh-keys.ts";
 import { checkTunnelChanges, TUNNEL_REFUSED_CODE } from "../tunnel/check.ts";
 import { prepareTunnels } from "../tunnel/plan.ts";
 import { wireguardPrivateKeyFromBytes } from "../../wireguard/key.ts";
@@ -86,13 +87,16 @@ function parseDocuments({ host, state, parse }: ApplyDependencies, request: Appl
     return applyRefusal(503, "baseline-unreadable", error, { problems: recorded.findings });
   }
   const nowMs = host.clock.nowMs();
-  const { findings, document: proposal } = parseProposedDocument(parse, request.text, { running, nowMs });
+  const admitted = withoutRevokedSshKeys(state, request.text);
+  if (!admitted.ok) return refusalFromError(400, admitted.error);
+  const { text, warnings } = admitted.value;
+  const { findings, document: proposal } = parseProposedDocument(parse, text, { running, nowMs });
   if (proposal === undefined) {
     return applyRefusal(400, "invalid-document", "the document is invalid, so nothing was changed", {
       problems: findings,
     });
   }
-  return { ...request, baseline, running, proposal, findings };
+  return { ...request, text, baseline, running, proposal, findings: [...findings, ...warnings] };
 }
 
 async function prepareMode(node: ApplyDependencies, request: ParsedApply): Promise<Result<PreparedMode, AppError>> {

@@ -4,6 +4,7 @@
  */
 import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { REVOKE_CERTIFICATES_ROUTE, type RevokeAnswer, type RevokeCertificatesBody } from "../../api/revocation.ts";
+import { isCertificateEntry } from "../../api/revoked-keys.ts";
 import { type AppError, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CertificateId } from "../../lib/pki/model.ts";
@@ -89,14 +90,15 @@ async function sendMissedRevocations(
     formatCertificateHolders(missed),
     listRevokedCertificates(ledger.value),
   ];
+  const kind = missed.every(isCertificateEntry) ? "certificates" : "keys";
   const sent = await sendRevocations(connect, all);
   if (!sent.ok) {
     if (hasErrorCode(sent.error, "unreachable", "interrupted")) return sent;
     if (ERRORS_REPORTED_BY_NEXT_REQUEST.includes(sent.error.code)) return ok(undefined);
     const reason = formatErrorOnOneLine(stripNodeNameFromError(formatNodeNameAndAddress(node), sent.error));
-    return report(`warning: failed to notify ${label} that these certificates are revoked: ${holders}; ${reason}`);
+    return report(`warning: failed to notify ${label} that these ${kind} are revoked: ${holders}; ${reason}`);
   }
-  if (sent.value.added > 0) report(`notified ${label} that these certificates are revoked: ${holders}`);
+  if (sent.value.added > 0) report(`notified ${label} that these ${kind} are revoked: ${holders}`);
   if (!sent.value.kept) return ok(undefined);
   const recorded = await updateCertificateLedger(context, (now) =>
     withRevocationsDelivered(now, all, [node.fingerprint]),

@@ -12,7 +12,7 @@ export const findChangedSecretWarnings = ({ warnings }: ApplyAnswer): readonly F
 
 /** Returns the warnings that matter even if the apply has nothing to change. */
 export const findLastingWarnings = ({ warnings }: ApplyAnswer): readonly Finding[] =>
-  warnings.filter(({ code }) => ["secret-changed", "secret-not-compared", "prune"].includes(code));
+  warnings.filter(({ code }) => ["secret-changed", "secret-not-compared", "prune", "revoked-key"].includes(code));
 
 const warningLines = (warnings: readonly Finding[]): readonly string[] =>
   warnings.flatMap((warning) => formatFinding(warning).split("\n")).map((line) => `  ${escapeControlChars(line)}`);

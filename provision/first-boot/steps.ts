@@ -47,8 +47,8 @@ export interface NodeStepDependencies {
   readonly noteSecret: (path: string, secret: Secret) => void;
   /** True if the operator lets this controller bring the next Kubernetes minor version into the cluster. */
   readonly hasK0sConsent: boolean;
-  /** Takes over what the token says about the cluster: its revoked operator certificates, and its last restore. */
-  readonly inheritFromToken: (token: Pick<JoinToken, "revoked" | "restoredAtMs">) => void;
+  /** Takes over what the token says about the cluster: its revocations, and its last restore. */
+  readonly inheritFromToken: (token: Pick<JoinToken, "revoked" | "restoredAtMs">) => Promise<Result<void, AppError>>;
   /** The map of secrets that all steps read. The secrets step fills it. */
   readonly secrets: Map<string, Secret>;
   /** Tracks a handover of the CNI to GitOps that the cluster made before this controller joined. */
@@ -119,7 +119,8 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
         );
         if (!joinCheck.ok) return joinCheck;
         // Revocation is permanent, so a token that the cluster refuses must leave nothing behind.
-        ports.inheritFromToken(parseJoinToken(token.reveal()) ?? { revoked: [] });
+        const inherited = await ports.inheritFromToken(parseJoinToken(token.reveal()) ?? { revoked: [] });
+        if (!inherited.ok) return inherited;
         if (joinCheck.value !== undefined) ports.warn(joinCheck.value);
         isClusterChecked = true;
         return ok(undefined);

@@ -352,6 +352,10 @@ export const PLANNING_FINDING_CODES = {
       "an argument in the patch names a file that Corium does not create, so a new or restored controller may lack it",
     hint: "use the fields of kubernetes or trust instead, put the file in your image, or keep a copy",
   },
+  "revoked-key": {
+    meaning: "a key in access.ssh was revoked, so the node does not let it log in",
+    hint: "remove it from the file, or readmit it with `cctl access ssh add`",
+  },
   "pinned-image": {
     meaning: "the patch sets the version of one of k0s's images, which then does not follow upgrades",
     hint: "remove the image from the patch; for another registry, set registries or spec.images.repository",

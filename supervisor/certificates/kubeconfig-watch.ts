@@ -1,5 +1,5 @@
 /**
- * Revokes the kubeconfigs of revoked operators that the cluster still has: because Kubernetes was down, a restore
+ * Removes the grants of revoked kubeconfigs and operators that the cluster still has: because Kubernetes was down, a restore
  * brought them back, or a controller that had missed the revocation issued them.
  */
 import type { HealthProblem } from "../../api/checks/model.ts";
@@ -27,7 +27,7 @@ export function createKubeconfigWatcher(
     hasFailed = problem !== undefined;
     // If the grants cannot even be listed, Kubernetes is down, which other checks report.
     const due = remaining.filter(({ state }) => state === "revoking");
-    const cause = `kubeconfigs of revoked operators still work: ${formatGrantNames(due)}; ${problem}`;
+    const cause = `revoked kubeconfigs still work: ${formatGrantNames(due)}; ${problem}`;
     problems = hasFailed && due.length > 0 ? [{ code: "kubeconfigs-not-revoked", cause }] : [];
   }
 
@@ -36,7 +36,7 @@ export function createKubeconfigWatcher(
     ...createWatcher(watch, {
       poll,
       pollMs: () => (hasFailed ? RETRY_MS : POLL_MS),
-      failure: "failed to revoke the kubeconfigs of revoked operators",
+      failure: "failed to remove the grants of revoked kubeconfigs",
       isSlow: true,
     }),
   };

@@ -45,6 +45,7 @@ import { installFromLive } from "./install.ts";
 import { renewOsFromLiveMedia } from "./renew.ts";
 import { parseCmdline } from "../../config/kernel/cmdline.ts";
 import { readNodeWideWipeConsentTimeMs, consumeWipeOwnConsent } from "../node/storage/wipe-own-consent.ts";
+import { syncRevokedSshKeys } from "../../apply/revoked-ssh-keys.ts";
 import { recordRevocations } from "../../state/revocations.ts";
 import { createEncryptedVolumeService, warnAboutMissingRecoveryKeys } from "../node/storage/volumes.ts";
 import {
@@ -134,8 +135,12 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
     if ((await wait(services, passed.value)) === "new-document") return bootstrapFromDisk(services);
   const run = await startOrResumeBootstrapOperation(services, "bootstrap");
   if (!run.ok) return bootstrapFailure(run.error);
-  const provisioned = await provision(services, passed.value, run.value);
+  const synced = await syncRevokedSshKeys(services);
+  const provisioned = synced.ok ? await provision(services, passed.value, run.value) : synced;
   if (!provisioned.ok) return bootstrapFailure(provisioned.error, run.value);
+  // A revocation may name the host name, which a document without node.name leaves open until now.
+  const named = await syncRevokedSshKeys(services);
+  if (!named.ok) reporter.warn(formatError(named.error));
   run.value.succeed(IN_SERVICE_EVENT);
   await warnAboutMissingRecoveryKeys(host, state, createEncryptedVolumeService(host, state));
   reporter.emit({ state: "done" });
@@ -263,6 +268,7 @@ function createNodePorts(
       recordRevocations(state, revoked, host.clock.nowMs());
       if (restoredAtMs === undefined) state.meta.remove("joined-after-restore");
       else state.meta.set("joined-after-restore", String(restoredAtMs));
+      return syncRevokedSshKeys(services);
     },
     secrets,
     handover: createJoinCniHandoverDependencies(host, state),

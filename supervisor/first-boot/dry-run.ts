@@ -66,7 +66,7 @@ async function printFirstBootPlan(
     checkSecret: () => ok(undefined),
     noteSecret: () => undefined,
     hasK0sConsent: false,
-    inheritFromToken: () => undefined,
+    inheritFromToken: async () => ok(undefined),
     secrets: new Map(),
     baseline: { isRecorded: () => false, record: () => ok(undefined) },
     recordMarker: () => undefined,

@@ -8,6 +8,7 @@ import { k0sServiceName } from "../../k0s/service/control.ts";
 import { recoverCniHandover } from "../../apply/handover/hand-over.ts";
 import { resumeConfirmationWaits } from "../../apply/operation.ts";
 import { recoverInterruptedApplies } from "../../apply/recover.ts";
+import { syncRevokedSshKeys } from "../../apply/revoked-ssh-keys.ts";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { NOT_MOUNTED_CODE } from "../../apply/undo/undo.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
@@ -129,6 +130,9 @@ async function attemptRecovery(ports: StartupRecoveryDependencies): Promise<"ove
   if (recovered.ok) await resumeConfirmationWaits(ports);
   finishInterruptedOperations(state, host.clock.nowMs(), { isResetting: await isResetInProgress(host, ports.paths) });
   await addConfigFileToHistory(ports);
+  // An older release records a revoked SSH key without acting on it.
+  const synced = await syncRevokedSshKeys(ports);
+  if (!synced.ok) emit(formatError(synced.error));
   // Repair the import order now, because k0s imports the image bundles as soon as it starts.
   const ordered = await repairImageBundleImportOrder(host);
   if (!ordered.ok) emit(formatError(ordered.error));

@@ -47,7 +47,9 @@ describe.each([
   });
 
   test("changes a node once that is named twice", async () => {
-    expect(await runCommand(`${words} n1 192.0.2.1 ${flags}`)).toMatchObject({ status: 0, writes: [write] });
+    const { status, writes } = await runCommand(`${words} n1 192.0.2.1 ${flags}`);
+    // A revocation is also recorded on the other known nodes.
+    expect([status, writes.filter((each) => each !== "POST /v1/ca/revoke")]).toEqual([0, [write]]);
   });
 });
 

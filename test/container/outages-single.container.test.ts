@@ -15,7 +15,7 @@ describeRealLife("a single node with SQLite", (step) => {
   step("reports the size of its datastore", datastore.expectSqliteSizeReported);
   step("refuses a revoked kubeconfig", access.expectRevokedKubeconfigRefused);
   step("revokes an operator while Kubernetes is down", access.expectOperatorRevokedWhileKubernetesIsDown);
-  step("lists the kubeconfigs that a restore brings back", access.expectRestoreListsKubeconfigs);
+  step("keeps kubeconfigs revoked through a colleague's restore", access.expectRevocationsSurviveRestore);
   step("names its expired certificates", certificates.expectExpiredCertificatesNamed);
   step("comes back after two years off", certificates.expectBackAfterTwoYearsOff);
   step("renews short-lived certificates twice", certificates.expectShortCertificatesRenewed);

@@ -1,9 +1,14 @@
 /** Tests that the obvious commands give out only keys that can be revoked, and that those stay revoked. */
-import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { revokedSshKeysPath, syncRevokedSshKeys } from "../../apply/revoked-ssh-keys.ts";
 import type { Exec } from "../../lib/core/ports.ts";
+import { SSH_UNIT } from "../../provision/parts/set-services.ts";
+import { SSH_KEYS_FILE } from "../../render/host-files.ts";
+import { createKubeconfigWatcher } from "../../supervisor/certificates/kubeconfig-watch.ts";
 import { type FakeGrants, fakeGrantStore } from "../support/fake-grant-store.ts";
 import { noPrograms } from "../support/run-cctl.ts";
 import { type ClusterSite, createClusterSite, KUBECONFIG } from "./cluster-site.ts";
+import { activeFakeUnit } from "./story-node.ts";
 
 setDefaultTimeout(180_000);
 
@@ -65,4 +70,92 @@ test("no key is written to a file that Git tracks", async () => {
     expect([status, err]).toEqual([1, expect.stringContaining("git rm --cached shop.kubeconfig")]);
   }
   expect([site.operator.text("shop.kubeconfig"), grants.records]).toEqual(["committed", []]);
+});
+
+test("a revoked kubeconfig that a restore brings back is removed again, also on a new machine", async () => {
+  for (const user of ["bob", "eve"]) await run(`kubeconfig c1 --user ${user} --role admin`);
+  const backup = grants.records;
+  await run("access kubeconfig revoke c1 --user bob --yes");
+  await site.boot("c2", 12);
+  for (const name of ["c1", "c2"]) {
+    grants.records = backup;
+    const { machine: host, state } = site.node(name);
+    const store = fakeGrantStore(grants, () => KUBECONFIG);
+    await createKubeconfigWatcher({ host, state, store, emit() {}, isController: () => true }).round();
+    expect([name, grants.records.map(({ user }) => user)]).toEqual([name, ["eve"]]);
+  }
+  expect(await run("pki show")).not.toContain("bob");
+});
+
+describe("a revoked SSH key", () => {
+  const [ANN = "", BOB = ""] = ["A", "B"].map((letter) => `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${letter.repeat(43)}`);
+  const write = (names: readonly string[]): void =>
+    site.write(
+      names,
+      `all: { cluster: { name: shop, endpoint: 10.0.0.50 }, access: { ssh: [${ANN} ann, ${BOB} bob] } }`,
+    );
+  const canLogIn = (key: string, names = ["c1", "w1"]): readonly boolean[] =>
+    names.map((name) => {
+      const { machine, services } = site.node(name);
+      const revoked = machine.text(revokedSshKeysPath(services.paths.stateDir)) ?? "";
+      return machine.text(SSH_KEYS_FILE)?.includes(key) === true && !revoked.includes(key);
+    });
+  const applyAsColleague = () => run("cluster apply -f cluster.yaml --yes --no-kubeconfig --dir eve");
+
+  beforeEach(async () => {
+    await site.boot("w1", 21);
+    for (const name of ["c1", "w1"]) site.node(name).machine.unitTable.set(SSH_UNIT, { ...activeFakeUnit });
+    write(["c1", "w1"]);
+    await run("cluster apply -f cluster.yaml --yes");
+    await run("pki issue --to eve --name eve --role admin");
+    expect(canLogIn(BOB)).toEqual([true, true]);
+  });
+
+  test("stays revoked through anybody's apply, until it is added again", async () => {
+    await run("access ssh revoke --key bob --yes");
+    expect(await run("cluster apply -f cluster.yaml --yes")).toMatch(/bob is revoked[^]*no change/);
+    await applyAsColleague();
+    expect(site.node("c1").machine.text(SSH_KEYS_FILE)).not.toContain(BOB);
+    expect([canLogIn(BOB), canLogIn(ANN)]).toEqual([
+      [false, false],
+      [true, true],
+    ]);
+
+    await site.cctl(`access ssh add w1 --key ${BOB.replace(" ", "\t")}\tbob --yes --dir eve`);
+    await run("cluster apply -f cluster.yaml --yes");
+    expect(canLogIn(BOB)).toEqual([false, true]);
+    await run("access ssh revoke --key bob --yes");
+    await applyAsColleague();
+    expect(canLogIn(BOB)).toEqual([false, false]);
+  });
+
+  test("is revoked only on the nodes that the command names", async () => {
+    await run("access ssh revoke w1 --key bob --yes");
+    await applyAsColleague();
+    expect(canLogIn(BOB)).toEqual([true, false]);
+  });
+
+  test.each(["", "c1 w1 "])("cannot log in to a machine that a colleague joins (revoke %s)", async (nodes) => {
+    await site.boot("other", 31);
+    await run(`access ssh revoke ${nodes}--key bob --yes`);
+    const node = await site.boot("w2", 22, { isClaimed: false });
+    await run(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --dir eve`);
+    write(["c1", "w1", "w2"]);
+    await applyAsColleague();
+    // The story simulates the first boot, which does this.
+    await syncRevokedSshKeys(node.services);
+    expect([canLogIn(BOB, ["w2"]), canLogIn(ANN, ["w2"])]).toEqual([[false], [true]]);
+    expect(await run("access ssh list w2 --dir eve")).not.toContain("bob");
+
+    await run(`access ssh add w2 --key ${BOB.replace(" ", "\t")} --yes --dir eve`);
+    expect(canLogIn(BOB, ["w1", "w2"])).toEqual([false, true]);
+  });
+
+  test("is refused by a node that was unreachable, from the next command to it", async () => {
+    await site.powerOff("w1");
+    expect((await site.cctl("access ssh revoke --key bob --yes")).status).toBe(3);
+    await site.powerOn("w1");
+    await run("operations w1");
+    expect(canLogIn(BOB)).toEqual([false, false]);
+  });
 });

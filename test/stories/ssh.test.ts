@@ -6,7 +6,7 @@ import {
   parseSshPublicKeys,
   withSshKeysAdded,
   withSshKeysRemoved,
-} from "../../cctl/commands/ssh/keys.ts";
+} from "../../config/edit/ssh-keys.ts";
 import { SSH_KEYS_FILE } from "../../render/host-files.ts";
 import { SSH_UNIT } from "../../provision/parts/set-services.ts";
 import { startScriptedNode } from "../support/scripted-node.ts";
@@ -135,7 +135,7 @@ test("reports a node whose release has no SSH as too old", async () => {
   const old = await startScriptedNode(({ method }) =>
     method === "POST"
       ? { status: 400, body: { error: "not valid", reason: "invalid-document", problems: [unknown] } }
-      : { body: { operations: [], bootstrapped: true, document: fleetDocumentOf("old"), etag: '"1"' } },
+      : { body: { operations: [], revoked: [], bootstrapped: true, document: fleetDocumentOf("old"), etag: '"1"' } },
   );
   await fleet.type(`trust ${old.address} --fingerprint ${old.fingerprint} --name old`);
   const result = await fleet.type("access ssh add n1 old --file ann.pub --yes");

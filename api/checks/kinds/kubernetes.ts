@@ -152,10 +152,10 @@ export const KUBERNETES_CHECK_KINDS = {
   },
   "kubeconfigs-not-revoked": {
     name: "kubeconfigs",
-    meaning: "The kubeconfig of a revoked operator still works.",
+    meaning: "A kubeconfig still works although it or its operator is revoked.",
     severity: "degraded",
     rank: "warning",
-    summary: "the kubeconfig of a revoked operator still works",
+    summary: "a revoked kubeconfig still works",
     fix: "fix the cause; the node keeps trying to delete their ClusterRoleBindings",
     graceMs: 0,
     apply: "if-new",

@@ -2,6 +2,7 @@
  * Selects the certificates for `cctl pki revoke` by name, file or serial number. The operator's own certificate is
  * never selected.
  */
+import { isCertificateEntry } from "../../../api/revoked-keys.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { normalizeCertificateSerial } from "../../../lib/pki/serial.ts";
@@ -64,7 +65,10 @@ function byName(
   name: string,
   { ledger, own }: RevocationContext,
 ): Result<readonly CertificateLedgerEntry[], AppError> {
-  const all = [...ledger.certificates.filter((entry) => !isSameLedgerEntry(entry, own)), own];
+  const all = [
+    ...ledger.certificates.filter((entry) => isCertificateEntry(entry) && !isSameLedgerEntry(entry, own)),
+    own,
+  ];
   const exact = all.filter((entry) => entry.name === name);
   const named = exact.length > 0 ? exact : all.filter((entry) => entry.name?.toLowerCase() === name.toLowerCase());
   if (named.length === 0) {

@@ -1,5 +1,6 @@
 /** Implements `cctl access kubeconfig list` and `cctl access kubeconfig revoke`. */
 import type { KubeconfigGrantsAnswer } from "../../../api/kubeconfigs.ts";
+import { toKubeconfigEntry } from "../../../api/revoked-keys.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
@@ -9,6 +10,7 @@ import { printResponse } from "../../shell/print-response.ts";
 import { explainTooOld } from "../../client/too-old.ts";
 import { formatGrantTable, REVOCATION_LIMIT_NOTE } from "../../output/kubeconfig-grants.ts";
 import { type Change, changeNode } from "../../shell/change.ts";
+import { saveKeyEntries, sendKeyEntries } from "./record-keys.ts";
 
 export const kubeconfigGrantCommands: readonly CctlCommand[] = [
   {
@@ -52,7 +54,7 @@ async function list(context: CctlContext, args: ParsedArguments): Promise<Result
 async function planRevocation(
   client: NodeClient,
   args: ParsedArguments,
-  { io }: CctlContext,
+  context: CctlContext,
 ): Promise<Result<Change, AppError>> {
   const [, id] = args.positionals;
   const user = args.flags.get("user");
@@ -73,9 +75,18 @@ async function planRevocation(
     text: formatGrantTable(chosen),
     question: `Revoke ${chosen.length === 1 ? "this kubeconfig" : "these kubeconfigs"}`,
     async execute() {
+      // A restore brings a grant back, so the revocation is also recorded outside Kubernetes.
+      const entries = chosen.map((one) => ({
+        ...toKubeconfigEntry(one.id),
+        name: `kubeconfig ${one.id} of ${one.user}`,
+      }));
+      const saved = await saveKeyEntries(context, entries);
+      if (!saved.ok) return saved;
       const revoked = await client.post("/v1/kubeconfigs/revoke", { ids: chosen.map((grant) => grant.id) });
-      if (revoked.ok && chosen.some(({ role }) => role === "admin")) io.err(REVOCATION_LIMIT_NOTE);
-      return revoked.ok ? ok({ text: "revoked\n", response: revoked.value }) : revoked;
+      if (!revoked.ok) return revoked;
+      await sendKeyEntries(context, entries, [client.pin]);
+      if (chosen.some(({ role }) => role === "admin")) context.io.err(REVOCATION_LIMIT_NOTE);
+      return ok({ text: "revoked\n", response: revoked.value });
     },
   });
 }

@@ -1,4 +1,5 @@
 /** Builds and formats the certificate list of `cctl pki show`. This module has no side effects. */
+import { isCertificateEntry } from "../../../api/revoked-keys.ts";
 import { groupKnownNodesByFingerprint, type PinnedNode } from "../../store/pins.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
 import {
@@ -27,7 +28,7 @@ export function buildIssuedCertificateReport(
   const stateOf = ({ revoked, expires = "" }: CertificateLedgerEntry): IssuedCertificate["state"] =>
     revoked === undefined ? (Date.parse(expires) <= nowMs ? "ended" : "valid") : "revoked";
   return {
-    issued: ledger.certificates.map((entry) => ({ ...entry, state: stateOf(entry) })),
+    issued: ledger.certificates.filter(isCertificateEntry).map((entry) => ({ ...entry, state: stateOf(entry) })),
     isListWhole: ledger.isWhole,
     unheard: groupKnownNodesByFingerprint(pins).flatMap(({ label, fingerprint }) => {
       const missed = revocationsMissedByNode(ledger, fingerprint);

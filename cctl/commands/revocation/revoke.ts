@@ -1,5 +1,6 @@
 /** Implements `cctl pki revoke`. A revocation is saved in the cctl store first, and then sent to every known node. */
 import type { RevokeAnswer } from "../../../api/revocation.ts";
+import { isCertificateEntry } from "../../../api/revoked-keys.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { printJsonOrYaml } from "../../shell/print-response.ts";
@@ -158,7 +159,7 @@ function summarizeOutcomes(
 ): Result<number, AppError> {
   if (context.output !== "text") {
     printJsonOrYaml(context, {
-      revoked: all.map(({ name, serial }) => ({ name, serial })),
+      revoked: all.filter(isCertificateEntry).map(({ name, serial }) => ({ name, serial })),
       nodes: outcomes.map(({ node, told, lacks }) => ({
         node: node.label,
         heard: lacks.length === 0,

@@ -1,6 +1,6 @@
 /**
- * Implements `cctl access ssh`. SSH access is defined only by `access.ssh` in a node's document, so changing it is an
- * ordinary apply.
+ * Implements `cctl access ssh`. The keys are in `access.ssh` of a node's document, so changing them is an ordinary
+ * apply. A revocation is also recorded, so that no later document brings the key back.
  */
 import type { ApplyAnswer, ApplyBody, ErrorBody } from "../../../api/wire.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
@@ -9,6 +9,7 @@ import { SSH_KEYS_FILE } from "../../../render/host-files.ts";
 import { printJsonOrYaml } from "../../shell/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
+import { sendRevocations } from "../../client/send-revocations.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { sendWriteWithProgress } from "../../shell/follow.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
@@ -28,7 +29,16 @@ import {
   type SshKey,
   withSshKeysAdded,
   withSshKeysRemoved,
-} from "./keys.ts";
+} from "../../../config/edit/ssh-keys.ts";
+import { saveKeyEntries, sendKeyEntries } from "../revocation/record-keys.ts";
+import {
+  type NodeRevocations,
+  buildReadmissions,
+  buildRevocations,
+  fetchNodeRevocations,
+  findScopes,
+  isRevokedOn,
+} from "./revocations.ts";
 import { readUserText } from "../../store/user-text.ts";
 import {
   checkAllNodesWereReached,
@@ -99,7 +109,7 @@ async function add(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (!keys.ok) return keys;
   return changeKeys(context, args, {
     verb: "add",
-    choose: (had) => keys.value.filter((key) => !includesSshKey(had, key)),
+    choose: (had, node) => keys.value.filter((key) => !includesSshKey(had, key) || isRevokedOn(node, key)),
   });
 }
 
@@ -117,10 +127,10 @@ async function revoke(context: CctlContext, args: ParsedArguments): Promise<Resu
 interface KeyChange {
   readonly verb: "add" | "revoke";
   /** Returns the keys to add or remove on a node that currently has the given keys. */
-  readonly choose: (had: readonly SshKey[]) => readonly SshKey[];
+  readonly choose: (had: readonly SshKey[], node: NodeRevocations) => readonly SshKey[];
 }
 
-interface NodePlan {
+interface NodePlan extends NodeRevocations {
   readonly client: NodeClient;
   readonly had: readonly SshKey[];
   readonly keys: readonly SshKey[];
@@ -152,21 +162,19 @@ async function planKeyChange(
       ? await fetchKeys(client)
       : running;
   if (!had.ok) return had;
-  const keys = choose(had.value);
-  if (keys.length === 0) return ok({ client, had: had.value, keys });
+  const node = await fetchNodeRevocations(client);
+  if (!node.ok) return node;
+  const keys = choose(had.value, node.value);
+  const found = { ...node.value, client, had: had.value, keys };
+  if (keys.length === 0) return ok(found);
   if (!running.ok) return running;
-  const text = (verb === "add" ? withSshKeysAdded : withSshKeysRemoved)(running.value.document, keys);
+  const missing = keys.filter((key) => !includesSshKey(had.value, key));
+  const { document, etag } = running.value;
+  const text = verb === "add" ? withSshKeysAdded(document, missing) : withSshKeysRemoved(document, keys);
   if (!text.ok) return text;
   const body = { document: text.value };
   const planned = await client.post("/v1/config?dryRun=true", body);
-  if (planned.ok) {
-    return ok({
-      client,
-      had: had.value,
-      keys,
-      apply: { body, etag: running.value.etag, plan: planned.value.json },
-    });
-  }
+  if (planned.ok) return ok({ ...found, apply: { body, etag, plan: planned.value.json } });
   const refusal = parseJson(planned.error.refusal ?? "") as Partial<ErrorBody> | undefined;
   return refusal?.problems?.some(({ path }) => path === "access") === true
     ? fail("too-old", `${client.label} runs an older release that does not support SSH access`, {
@@ -177,8 +185,7 @@ async function planKeyChange(
 
 const LOCAL_COPY_REMINDERS = {
   add: "also add the key to access.ssh in your copies of the nodes' documents, or the next apply removes it again\n",
-  revoke:
-    "also remove the key from access.ssh in your copies of the nodes' documents, or the next apply authorizes it again\n",
+  revoke: "the key stays revoked until you run `cctl access ssh add`, even if your files still list it\n",
 };
 
 async function changeKeys(
@@ -198,6 +205,11 @@ async function changeKeys(
     const details = [...new Set(nodes.flatMap(({ had }) => had.map((key) => `existing key: ${formatSshKey(key)}`)))];
     return fail("no-such-key", "none of the nodes has that SSH key; nothing was changed", { details });
   }
+  const scopes = await findScopes(context, nodes, targets.value);
+  if (!scopes.ok) return scopes;
+  const isAdding = keyChange.verb === "add";
+  const entries = isAdding ? buildReadmissions(nodes, scopes.value) : buildRevocations(context, nodes, scopes.value);
+  const pins = nodes.map(({ client }) => client.pin);
   const listRows = (status: string) =>
     nodes.map(({ label, keys, apply }) => ({ node: label, status: apply ? status : "unchanged", keys }));
   const reminder = pending.length === 0 ? "" : `applied; ${LOCAL_COPY_REMINDERS[keyChange.verb]}`;
@@ -210,11 +222,19 @@ async function changeKeys(
     question: `Change the SSH keys on ${formatLabels(pending)}`,
     phases: [{ kind: "ssh-keys" as const, steps: [], nodes: pending, stops: [] }],
     executors: {
-      "ssh-keys": () =>
-        changeNodesInTurn(run, pending, ({ client, body, etag }) => {
+      async "ssh-keys"() {
+        const saved = entries.length === 0 ? ok(undefined) : await saveKeyEntries(context, entries);
+        if (!saved.ok) return saved;
+        const changed = await changeNodesInTurn(run, pending, async ({ client, body, etag }) => {
+          // A node leaves a key out of its document until it knows of the readmission.
+          const known = isAdding && entries.length > 0 && (await sendRevocations(async () => ok(client), entries));
+          if (known && !known.ok) return known;
           const write = () => client.post("/v1/config", body, { "If-Match": etag });
           return sendWriteWithProgress(context, client, { kind: "apply", write });
-        }),
+        });
+        if (changed.ok) await sendKeyEntries(context, entries, pins);
+        return changed;
+      },
     },
     finish: async () => ok({ text: reminder, data: listRows("reconciled") }),
   });
@@ -233,7 +253,8 @@ function formatNodePlan(
   // visible.
   const fields = apply.plan.fields.filter(({ path }) => !path.startsWith("access"));
   const files = apply.plan.files.filter(({ path }) => path !== SSH_KEYS_FILE);
-  const [head = "", ...rest] = formatApplyPlan({ ...apply.plan, fields, files }, label, paint).split("\n");
+  const warnings = apply.plan.warnings.filter(({ code }) => code !== "revoked-key");
+  const [head = "", ...rest] = formatApplyPlan({ ...apply.plan, fields, files, warnings }, label, paint).split("\n");
   return [head, ...lines, ...rest].join("\n");
 }
 
@@ -242,7 +263,12 @@ async function list(context: CctlContext, args: ParsedArguments): Promise<Result
   if (!nodes.ok) return nodes;
   const read = async (nodeContext: CctlContext, address: string): ReturnType<typeof fetchKeys> => {
     const client = await createNodeClient(nodeContext, address);
-    return client.ok ? fetchKeys(client.value) : client;
+    if (!client.ok) return client;
+    const keys = await fetchKeys(client.value);
+    if (!keys.ok || keys.value.length === 0) return keys;
+    // Only an admin may read the revocations. Listing a key that cannot log in errs on the safe side.
+    const node = await fetchNodeRevocations(client.value);
+    return node.ok ? ok(keys.value.filter((key) => !isRevokedOn(node.value, key))) : keys;
   };
   const responses = await Promise.all(startNodeQueries(context, nodes.value, read));
   const all = responses.map(({ node, answer }) => ({ node, keys: answer }));

@@ -1,16 +1,17 @@
 /**
- * Ties the cluster's kubeconfig grants to this node's revoked operator certificates. Those revocations are the only
+ * Ties the cluster's kubeconfig grants to this node's revocations of operators and of grants. Those revocations are the only
  * record of what is left to do, so neither a power loss nor a restore of the cluster can lose the work.
  */
 import type { KubeconfigGrant, OperatorKubeconfigsReport } from "../../../api/kubeconfigs.ts";
+import { toKubeconfigEntry } from "../../../api/revoked-keys.ts";
 import { formatGrantSubject, type GrantRecord, type GrantStore } from "../../../k0s/access/model.ts";
 import { formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import { recordWatcherEvents, type WatcherDependencies } from "../watch/watch-loop.ts";
 
 type GrantDependencies = Pick<WatcherDependencies<"claim">, "host" | "state">;
 
-const hasRevokedOperator = ({ state }: GrantDependencies, { certificates }: GrantRecord): boolean =>
-  certificates.some(({ issuer, serial }) => state.claim.isRevoked(issuer, serial));
+const isRevoked = ({ state }: GrantDependencies, { id, certificates }: GrantRecord): boolean =>
+  [toKubeconfigEntry(id), ...certificates].some(({ issuer, serial }) => state.claim.isRevoked(issuer, serial));
 
 export function describeGrant(node: GrantDependencies, grant: GrantRecord): KubeconfigGrant {
   const { id, user, role, issuedBy, expiresAt } = grant;
@@ -22,7 +23,7 @@ export function describeGrant(node: GrantDependencies, grant: GrantRecord): Kube
     role,
     issuedBy,
     ...(expiresAt !== undefined && { expiresAt }),
-    state: isExpired ? "expired" : hasRevokedOperator(node, grant) ? "revoking" : "valid",
+    state: isExpired ? "expired" : isRevoked(node, grant) ? "revoking" : "valid",
   };
 }
 
@@ -36,12 +37,12 @@ export async function removeGrantsOfRevokedOperators(
   const describe = (grants: readonly GrantRecord[]): KubeconfigGrant[] => grants.map((one) => describeGrant(node, one));
   const listed = await store.list();
   if (!listed.ok) return { revoked: [], remaining: [], problem: formatErrorOnOneLine(listed.error) };
-  const due = listed.value.filter((grant) => hasRevokedOperator(node, grant));
+  const due = listed.value.filter((grant) => isRevoked(node, grant));
   const removed = await store.remove(due);
   if (!removed.ok)
     return { revoked: [], remaining: describe(listed.value), problem: formatErrorOnOneLine(removed.error) };
   if (due.length > 0) {
-    const message = `revoked the kubeconfigs of revoked operators: ${formatGrantNames(due)}`;
+    const message = `removed the grants of revoked kubeconfigs: ${formatGrantNames(due)}`;
     recordWatcherEvents(node, { kind: "kubeconfig-revoked", severity: "info", message });
   }
   return {

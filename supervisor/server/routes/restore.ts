@@ -25,6 +25,7 @@ import { refuseIfCallerLockedOut } from "../address-filter.ts";
 import { refuseIfRecoveryKeyMissing } from "../require-recovery-key.ts";
 import { refuseIfRehearsal } from "../rehearsal-guard.ts";
 import type { RouteResult } from "../reply.ts";
+import { syncRevokedSshKeys } from "../../../apply/revoked-ssh-keys.ts";
 import { refuseIfBackupRevokesCaller, revokeAndDisconnect } from "../revocations.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -215,6 +216,8 @@ async function handleRestore(context: RouteContext<RestoreRequestBody>): Promise
     });
     return saved.ok ? jsonResponse(202, restoring) : saved.error;
   }
+  const synced = await syncRevokedSshKeys(services);
+  if (!synced.ok) ports.emit(formatError(synced.error));
   const started = startInServiceRestore(ports, planned.value, requester);
   if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation: started.operation });
   started.ended.catch((thrown: unknown) => ports.emit(`the restore was interrupted: ${String(thrown)}`));

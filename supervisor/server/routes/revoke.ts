@@ -2,13 +2,14 @@ import { z } from "zod";
 
 import type { OperatorKubeconfigsReport } from "../../../api/kubeconfigs.ts";
 import { REVOKE_CERTIFICATES_ROUTE, type RevokeAnswer, type RevokedAnswer } from "../../../api/revocation.ts";
+import { syncRevokedSshKeys } from "../../../apply/revoked-ssh-keys.ts";
 import { formatNameList } from "../../../lib/core/name-list.ts";
 import { parseOperatorCa } from "../../../lib/pki/authority.ts";
 import { normalizeCertificateSerial } from "../../../lib/pki/serial.ts";
 import { withTimeoutFallback } from "../../node/deadline.ts";
 import { removeGrantsOfRevokedOperators } from "../../node/identity/kubeconfig-grants.ts";
 import { requireController } from "../controller.ts";
-import { jsonResponse, problem } from "../problem.ts";
+import { formatErrorForResponse, jsonResponse, problem } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import { isCallerAmong, revokeAndDisconnect } from "../revocations.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -47,6 +48,7 @@ export const CERTIFICATE_REVOCATION_ROUTES: readonly Route[] = [
     summary: "Revoke client certificates and close their connections; callers cannot revoke their own certificate",
     refuses: {
       409: "the list includes the caller's own certificate (own-certificate), or the node has no operator CA",
+      503: "the revocations are recorded, but the SSH daemon could not be given them",
     },
     schema: revokeSchema,
     limitBytes: MAX_DOCUMENT_BODY_BYTES,
@@ -95,6 +97,8 @@ async function handleRevoke({
   const serials = added.map(({ serial }) => serial);
   note(added.length === 0 ? "already revoked" : `revoked ${formatNameList(serials, MAX_AUDITED_SERIALS)}`);
   const kept = services.install === undefined;
+  const synced = await syncRevokedSshKeys(services);
+  if (!synced.ok) return problem(503, formatErrorForResponse(synced.error), { reason: "not-written" });
   const kubeconfigs = await revokeKubeconfigs(services);
   const response: RevokeAnswer = { added: added.length, ended, kept };
   return jsonResponse(200, { ...response, ...(kubeconfigs && { kubeconfigs }) });

@@ -75,20 +75,22 @@ export async function expectOperatorRevokedWhileKubernetesIsDown(site: LifeSite)
 }
 
 /** Restores a single node in place. */
-export async function expectRestoreListsKubeconfigs(site: LifeSite): Promise<void> {
+export async function expectRevocationsSurviveRestore(site: LifeSite): Promise<void> {
   const [node] = listControllers(site);
+  await cctl(site, "pki issue --to ida --name ida --role admin");
+  const key = `${site.lab.operator.launch.env["CORIUM_DIR"]}/backups.key`;
   await cctl(site, "pki issue --to dan --name dan --role readonly");
-  for (const user of ["dan", "fay"])
+  for (const user of ["dan", "fay", "gus"])
     await cctl(site, `kubeconfig ${node} --user ${user} --role admin --output-file ${user}.conf`);
   await cctl(site, `backup ${node} --file grants.age --yes`);
   expect(await cctl(site, "pki revoke dan --yes")).toContain("Revoked their kubeconfigs");
   await cctl(site, `access kubeconfig revoke ${node} --user fay --yes`);
 
-  const output = await cctl(site, `restore ${node} grants.age --yes`);
-  const id = /brought back these kubeconfigs[^]*\n(\w+) +fay .* valid/.exec(output)?.[1];
-  await expectListStatus(site, "fay.conf", "secrets", 200);
+  // The colleague's store has neither revocation.
+  const output = await cctl(site, `--dir ida restore ${node} grants.age --key ${key} --yes`);
+  expect(output).toMatch(/brought back these kubeconfigs[^]*\n\w+ +gus .* valid/);
+  await expectListStatus(site, "gus.conf", "secrets", 200);
   await expectListStatus(site, "dan.conf", "secrets", 403);
-  await cctl(site, `access kubeconfig revoke ${node} ${id} --yes`);
   await expectListStatus(site, "fay.conf", "secrets", 403);
   await expectWritableAndHealthy(site);
 }

@@ -1,18 +1,18 @@
 /**
  * Reads, matches, adds and removes the keys under `access.ssh` in a document's text. This module has no side effects.
  */
-import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../load.ts";
 import {
   convertRfc4716Keys,
   findSshKeyProblem,
   hasSshPrivateKey,
   isSshPublicKey,
   normalizeSshKeyLine,
-} from "../../../config/values/ssh-key.ts";
-import { withDocumentField } from "../../../config/edit/with-field.ts";
-import { type AppError, fail } from "../../../lib/core/app-error.ts";
-import { ok, type Result } from "../../../lib/core/result.ts";
-import { fingerprintOfDer } from "../../../lib/pki/fingerprint.ts";
+} from "../values/ssh-key.ts";
+import { withDocumentField } from "./with-field.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { fingerprintOfDer } from "../../lib/pki/fingerprint.ts";
 
 export interface SshKey {
   readonly line: string;
@@ -76,7 +76,7 @@ export function sshKeyMatches(key: SshKey, text: string): boolean {
 
 export function withSshKeysAdded(document: string, keys: readonly SshKey[]): Result<string, AppError> {
   const [existingCount, lines] = [rawKeyList(document).length, keys.map(({ line }) => line)];
-  if (existingCount === 0) return withDocumentField(document, ["access"], { ssh: lines });
+  if (existingCount === 0 && keys.length > 0) return withDocumentField(document, ["access"], { ssh: lines });
   return lines.reduce<Result<string, AppError>>(
     (text, line, at) => (text.ok ? withDocumentField(text.value, ["access", "ssh", existingCount + at], line) : text),
     ok(document),
