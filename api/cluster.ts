@@ -58,11 +58,12 @@ export interface JoinTokenAnswer {
 
 export interface RecoveryBody {
   readonly replace?: boolean;
+  readonly recoveryKey?: string;
 }
 
 export interface RecoveryAnswer {
   readonly volume: string;
-  /** The new recovery key. It is not stored anywhere, so this response is your only chance to save it. */
+  /** The new recovery key. The node keeps no copy, so this response is your only chance to save one that it generated. */
   readonly recoveryKey: string;
 }
 

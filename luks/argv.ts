@@ -187,6 +187,25 @@ export const luksEnrollRecoveryKeyArgv = (
   path,
 ];
 
+export const TPM_AUTHORIZATION_OPTIONS = ["--token-only", "--token-type", "systemd-tpm2"] as const;
+
+/** Builds the command that adds the random key in `file`. `authorization` has the options that unlock the volume. */
+export const luksAddRecoveryKeyArgv = (
+  path: string,
+  key: { readonly slot: number; readonly file: string; readonly authorization: readonly string[] },
+): string[] => [
+  "cryptsetup",
+  "-q",
+  "luksAddKey",
+  ...RANDOM_KEY_DERIVATION_OPTIONS,
+  "--new-key-slot",
+  String(key.slot),
+  ...key.authorization,
+  "--new-keyfile",
+  key.file,
+  path,
+];
+
 /** This command prints `NAME UUID` for every device-mapper mapping. */
 export const listDeviceMappingsArgv = [
   "dmsetup",

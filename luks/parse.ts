@@ -54,6 +54,11 @@ export function parseLuksHeader(stdout: string): Result<LuksHeader, AppError> {
 export const hasLuksKeySlot = (header: LuksHeader, kind: LuksKeySlotKind): boolean =>
   header.slots.some((slot) => slot.kind === kind);
 
+const KEY_SLOT_COUNT = 32;
+
+export const findFreeKeySlot = (usedSlots: readonly number[]): number | undefined =>
+  Array.from({ length: KEY_SLOT_COUNT }, (_, at) => at).find((at) => !usedSlots.includes(at));
+
 /** Returns true if the volume has a TPM key slot and is bound to PCR 7 only. */
 export const isBoundToTpm = (header: LuksHeader): boolean =>
   hasLuksKeySlot(header, "tpm2") && header.tpm2Pcrs.every((pcrs) => pcrs.length === 1 && pcrs[0] === 7);

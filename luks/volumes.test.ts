@@ -7,8 +7,6 @@ import type { AppError } from "../lib/core/app-error.ts";
 import { formatError } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
-import { createInMemoryState } from "../state/open.ts";
-import { createEncryptedVolumeService, warnAboutMissingRecoveryKeys } from "../supervisor/node/storage/volumes.ts";
 import { FakeDataVolume } from "../test/support/fake-cryptsetup/data-volume.ts";
 import type { FakeLuksKeySlot } from "../test/support/fake-cryptsetup/model.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
@@ -148,24 +146,6 @@ describe("volume status", () => {
     host.drop(`/dev/disk/by-uuid/${uuid}`);
     expect(await read([vault])).toEqual([{ name: "vault", unlock: "tpm2", state: "missing" }]);
     expect(await read([])).toEqual([]);
-  });
-
-  test("warns once per boot about a volume that has no recovery key", async () => {
-    const { host } = createMachine();
-    const state = createInMemoryState();
-    const text = "role: single\nluks: [{name: vault, device: {serial: A}, mountPoint: /srv/vault}]\n";
-    state.documents.add({ text, atMs: 1, requester: { kind: "document" }, origin: "apply" });
-    state.owned.put({ kind: "luks", name: "vault", uuid, disks: [] });
-    const volumes = createEncryptedVolumeService(host, state);
-    await warnAboutMissingRecoveryKeys(host, state, volumes);
-    await warnAboutMissingRecoveryKeys(host, state, volumes);
-    const reminders = () => state.events.last().filter(({ kind }) => kind === "no-recovery-key");
-    expect(reminders().map(({ severity }) => severity)).toEqual(["warning"]);
-    expect(reminders()[0]?.message).toContain("cctl luks recovery NODE vault");
-    state.meta.set("reminded-of-recovery", "an earlier boot");
-    unwrap(await volumes.recovery(vault, false));
-    await warnAboutMissingRecoveryKeys(host, state, volumes);
-    expect(reminders()).toHaveLength(1);
   });
 });
 

@@ -222,7 +222,7 @@ export async function createLuksRecoveryKey(
   return ok(key);
 }
 
-const deviceMissingError = (name: string): ReturnType<typeof fail> =>
+export const deviceMissingError = (name: string): ReturnType<typeof fail> =>
   fail("missing", `the device of encrypted volume ${name} was not found`, { hint: "connect the volume's disks" });
 
 export interface LuksUnlockResult {

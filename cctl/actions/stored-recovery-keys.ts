@@ -2,13 +2,12 @@
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import type { PinnedNode } from "../store/pins.ts";
-import { type StoredRecoveryKey, listRecoveryKeys } from "../store/recovery-keys.ts";
+import { type RecoveryKeyOwner, type StoredRecoveryKey, listRecoveryKeys } from "../store/recovery-keys.ts";
 
 /** Returns the node's keys that may be valid, newest first, and warns about files that cannot be used. */
 export async function readStoredRecoveryKeys(
   context: CctlContext,
-  node: PinnedNode,
+  node: RecoveryKeyOwner,
 ): Promise<readonly StoredRecoveryKey[]> {
   const { keys, problems } = await listRecoveryKeys(context, node);
   for (const problem of problems) warnAboutError(context, problem);

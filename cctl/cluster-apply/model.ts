@@ -294,6 +294,7 @@ export type ApplyPhase =
   | MachinePhase<"store-secrets">
   | MachinePhase<"push-images">
   | MachinePhase<"add-storage">
+  | MachinePhase<"recovery-keys">
   | MachinePhase<"backup">
   | ApplicationPhase<"copy-volumes">
   | ApplicationPhase<"restore-volumes">

@@ -35,6 +35,7 @@ import {
   readSecretFlags,
   secretFlagSpec,
 } from "../actions/secrets.ts";
+import { addVolumeRecoveryKeys } from "../actions/volume-recovery-keys.ts";
 import { explainIfTunnelsUnsupported, failIfRolledBack, formatNewTunnelKeys } from "./apply-tunnel.ts";
 import { rollOutDocumentToControllers } from "../cluster/apply.ts";
 import { formatOperationDetails } from "../output/lists.ts";
@@ -189,7 +190,10 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (!copies.ok) return copies;
   const formatPlan = (): string => formatApplyPlan(plan, label, context.paint) + copies.value.text;
   const isUnchanged = plan.status === "unchanged" && names.length === 0;
+  const addRecoveryKeys = async (): Promise<unknown> =>
+    localDocument && !plan.firstBoot && addVolumeRecoveryKeys(context, client.value, localDocument.value.document);
   if (isDryRun || (isUnchanged && taints.value === undefined)) {
+    if (!isDryRun) await addRecoveryKeys();
     printResponse(context, planned.value, formatPlan);
     if (copies.value.error !== undefined) return err(copies.value.error);
     const allowed = isDryRun ? await predictRefusal(client.value, plan, confirmWithin) : ok(undefined);
@@ -204,6 +208,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     question: `Apply this plan${secretsNote} to ${label}`,
   });
   if (!agreed.ok) return agreed;
+  await addRecoveryKeys();
   if (isUnchanged && taints.value !== undefined) {
     if (context.output !== "text") printJsonOrYaml(context, plan);
     return taints.value();

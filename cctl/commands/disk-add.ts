@@ -6,6 +6,8 @@ import { fail } from "../../lib/core/app-error.ts";
 import { dryRunAndPlanIdFlags, describePlanWithId } from "../shell/plan-with-id.ts";
 import type { CctlCommand } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
+import { addVolumeRecoveryKeys } from "../actions/volume-recovery-keys.ts";
+import type { NodeClient } from "../client/client.ts";
 import { runNodeChange } from "../shell/change.ts";
 
 export const diskAddCommand: CctlCommand = {
@@ -30,10 +32,14 @@ export const diskAddCommand: CctlCommand = {
     const document = await readValidatedDocument(context, file, "node in service");
     if (!document.ok) return document;
     const body = { document: document.value.text, ...(args.flags.has("wipe-own") ? { wipeOwn: true } : {}) };
-    return runNodeChange(context, args, async (client) =>
+    let node: NodeClient | undefined;
+    const added = await runNodeChange(context, args, async (client) =>
       describePlanWithId(client, args, {
         planned: await client.post("/v1/disks/add?dryRun=true", body),
-        start: (confirmation) => client.post("/v1/disks/add", { ...body, confirmation }),
+        start(confirmation) {
+          node = client;
+          return client.post("/v1/disks/add", { ...body, confirmation });
+        },
         question: `Add this storage to ${client.label}`,
         head: ({ warnings, disks }) => [
           ...warnings.map(({ path, message }) => `warning: ${path}: ${message}`),
@@ -41,5 +47,7 @@ export const diskAddCommand: CctlCommand = {
         ],
       }),
     );
+    if (added.ok && node !== undefined) await addVolumeRecoveryKeys(context, node, document.value.document);
+    return added;
   },
 };

@@ -32,7 +32,7 @@ test("prints only the recovery key on stdout, so it can be piped to storage", as
   const { host, node: peer } = await enrollNode(() => ({ body: { volume: "vault", recoveryKey: key } }));
   const result = await runCctl(host, ["luks", "recovery", "node1", "vault"]);
   expect([result.status, result.out]).toEqual([0, `${key}\n`]);
-  expect(result.err).toContain("cannot be shown again");
+  expect(result.err).toContain("saved the recovery key of volume vault on node1");
   await runCctl(host, ["luks", "recovery", "node1", "vault", "--replace"]);
   expect(sentRequests(peer).map(({ path, body }) => `${path} ${body}`)).toEqual([
     "/v1/luks/vault/recovery {}",

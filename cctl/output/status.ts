@@ -166,12 +166,11 @@ export function buildStatusRows(
     );
     for (const line of formatInactiveRaidMembers(array)) add("", line);
   }
-  for (const { name: volume, unlock, state, hasRecoveryKey } of node.storage.volumes ?? []) {
+  for (const { name: volume, unlock, state } of node.storage.volumes ?? []) {
     add(
       "volume",
       `${escapeControlChars(volume)} ${state === "open" ? "open" : paint(escapeControlChars(state), "red")}`,
       unlock === "tpm2" ? "unlocked by TPM" : "unlocked by passphrase",
-      unlock === "tpm2" && hasRecoveryKey === false && paint("no recovery key", "yellow"),
     );
   }
   for (const { path, source, filesystem, mounted, sizeBytes, availableBytes } of node.storage.mounts) {

@@ -1,5 +1,5 @@
 /**
- * Keeps the recovery keys of encrypted nodes in the store's `recovery-keys/` directory, one file for each key.
+ * Keeps the recovery keys of encrypted nodes and volumes in the store's `recovery-keys/` directory, one file for each key.
  *
  * A key is saved before it is sent, and no key is ever overwritten or deleted. A node may therefore have several files,
  * any of which may be the valid one. Once the node has confirmed a new key, the earlier ones move to `replaced/`.
@@ -25,8 +25,14 @@ export interface StoredRecoveryKey {
   readonly key: Secret;
 }
 
-/** The name is `NODE_TIME-RANDOM_ID.key`. NODE is only for people, because nodes can be renamed. */
-const KEY_FILE_NAME = /_(?<time>\d{8}T\d{6}Z)-[0-9a-f]{4}_(?<nodeId>[0-9a-f]{16})\.key$/;
+/** A node's system disk, or with `volume` one of its encrypted volumes. */
+export type RecoveryKeyOwner = PinnedNode & { readonly volume?: string };
+
+/** The name is `NODE_TIME-RANDOM_ID[_VOLUME].key`. NODE is only for people, because nodes can be renamed. */
+const KEY_FILE_NAME = /_(?<time>\d{8}T\d{6}Z)-[0-9a-f]{4}_(?<nodeId>[0-9a-f]{16})(?:_(?<volume>[\w-]+))?\.key$/;
+
+/** A volume's name may come from the command line or from a node. */
+const volumeIdOf = ({ volume }: RecoveryKeyOwner): string | undefined => volume?.replace(/[^\w-]/g, "-");
 
 export const recoveryKeyDirectory = ({ store }: RecoveryKeyStoreContext): string => `${store.dir}/recovery-keys`;
 
@@ -37,15 +43,16 @@ const nodeIdOf = ({ fingerprint }: PinnedNode): string =>
 /** Saves a key durably. The file has no line feed, so that it also works with `cryptsetup --key-file`. */
 export async function saveRecoveryKey(
   context: RecoveryKeyStoreContext,
-  node: PinnedNode,
+  node: RecoveryKeyOwner,
   key: Secret,
 ): Promise<Result<StoredRecoveryKey, AppError>> {
   const { files, clock, random } = context;
   const label = (node.name ?? node.address).replace(/[^\w.-]/g, "-").slice(0, 64);
   const time = new Date(clock.nowMs()).toISOString().replace(/[-:]|\.\d+/g, "");
   const suffix = Buffer.from(random.bytes(2)).toString("hex");
+  const id = [nodeIdOf(node), volumeIdOf(node) ?? []].flat().join("_");
   const directory = recoveryKeyDirectory(context);
-  const path = `${directory}/${label}_${time}-${suffix}_${nodeIdOf(node)}.key`;
+  const path = `${directory}/${label}_${time}-${suffix}_${id}.key`;
   const created = await files.mkdir(directory, { mode: 0o700 });
   const written = created.ok ? await files.write(path, key.reveal(), { mode: 0o600, isNew: true }) : created;
   return written.ok
@@ -62,15 +69,15 @@ export interface StoredRecoveryKeys {
 
 export async function listRecoveryKeys(
   context: RecoveryKeyStoreContext,
-  node: PinnedNode,
+  node: RecoveryKeyOwner,
 ): Promise<StoredRecoveryKeys> {
   const directory = recoveryKeyDirectory(context);
   const names = await context.files.list(directory);
   if (!names.ok) return { keys: [], problems: names.error.code === "ENOENT" ? [] : [names.error] };
   const candidates = names.value
     .flatMap((name) => {
-      const { time = "", nodeId } = KEY_FILE_NAME.exec(name)?.groups ?? {};
-      return nodeId === nodeIdOf(node) ? [{ path: `${directory}/${name}`, time }] : [];
+      const { time = "", nodeId, volume } = KEY_FILE_NAME.exec(name)?.groups ?? {};
+      return nodeId === nodeIdOf(node) && volume === volumeIdOf(node) ? [{ path: `${directory}/${name}`, time }] : [];
     })
     .toSorted((a, b) => b.time.localeCompare(a.time));
   const results = await Promise.all(candidates.map(({ path }) => readRecoveryKey(context.files, path)));

@@ -12,7 +12,7 @@ raid:
 luks:
   - name: vault
     device: /dev/md/data
-    # TPM unlocking needs Secure Boot. Once the node is up, run `cctl luks recovery NODE vault`. Without a recovery key,
+    # TPM unlocking needs Secure Boot. Keep a copy of the recovery key that cctl saves: without it,
     # a firmware update can lock the volume permanently.
     unlock: tpm2
     filesystem: xfs

@@ -5,6 +5,8 @@ import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import {
   RANDOM_KEY_DERIVATION_OPTIONS,
+  TPM_AUTHORIZATION_OPTIONS,
+  luksAddRecoveryKeyArgv,
   luksCloseArgv,
   luksEnrollTpmArgv,
   luksOpenWithKeyArgv,
@@ -17,6 +19,7 @@ import {
   syncDeviceArgv,
 } from "../argv.ts";
 import { CRYPTSETUP_WRONG_KEY_EXIT_CODE, luksCommandError } from "../errors.ts";
+import { findFreeKeySlot } from "../parse.ts";
 import { LUKS_TOOL_TIMEOUT_MS, readSystemVolumeHeader, runLuksTool, writeRecoveryKeyToken } from "./header.ts";
 import { isVerifiedBoot, readVolumeKey, unlocksOpenVolume } from "./mapping.ts";
 import {
@@ -49,7 +52,6 @@ export interface NewRecoveryKey {
 
 /** The default of 16 KiB is too small for the unlock record of a node with many network interfaces. */
 const HEADER_METADATA_SIZE = "512k";
-const KEY_SLOT_COUNT = 32;
 
 export async function runLuksCommands(host: LuksHost, failure: string, commands: readonly (readonly string[])[]): Done {
   for (const argv of commands) {
@@ -184,7 +186,7 @@ async function runAuthorized(
   toArgv: (authorization: readonly string[]) => readonly string[],
 ): Done {
   if (credential !== "volume-key") {
-    const options = credential === "tpm2" ? ["--token-only", "--token-type", "systemd-tpm2"] : ["--key-file", "-"];
+    const options = credential === "tpm2" ? TPM_AUTHORIZATION_OPTIONS : ["--key-file", "-"];
     return runWithCredential(host, volume, credential, toArgv(options));
   }
   const key = await readVolumeKey(host, volume.role);
@@ -204,21 +206,12 @@ async function addRecoveryKey(
   const { path } = volume;
   const header = await readSystemVolumeHeader(host, path);
   if (!header.ok) return header;
-  const slot = Array.from({ length: KEY_SLOT_COUNT }, (_, at) => at).find((at) => !header.value.usedSlots.includes(at));
+  const slot = findFreeKeySlot(header.value.usedSlots);
   if (slot === undefined) return fail("key-slots", `all key slots of the ${volume.role} partition are in use`);
   const added = await withKeyFile(host, key, (file) =>
-    runAuthorized(host, volume, credential, (authorization) => [
-      "cryptsetup",
-      "-q",
-      "luksAddKey",
-      ...RANDOM_KEY_DERIVATION_OPTIONS,
-      "--new-key-slot",
-      String(slot),
-      ...authorization,
-      "--new-keyfile",
-      file,
-      path,
-    ]),
+    runAuthorized(host, volume, credential, (authorization) =>
+      luksAddRecoveryKeyArgv(path, { slot, file, authorization }),
+    ),
   );
   const tested = added.ok ? await testSystemCredential(host, volume, key) : added;
   return tested.ok

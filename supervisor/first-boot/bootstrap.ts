@@ -47,7 +47,6 @@ import { parseCmdline } from "../../config/kernel/cmdline.ts";
 import { readNodeWideWipeConsentTimeMs, consumeWipeOwnConsent } from "../node/storage/wipe-own-consent.ts";
 import { syncRevokedSshKeys } from "../../apply/revoked-ssh-keys.ts";
 import { recordRevocations } from "../../state/revocations.ts";
-import { createEncryptedVolumeService, warnAboutMissingRecoveryKeys } from "../node/storage/volumes.ts";
 import {
   startOrResumeBootstrapOperation,
   closeFinishedBootstrapOperation,
@@ -98,7 +97,7 @@ async function bootstrapUntilNotSuperseded(services: BootstrapServices): Promise
 }
 
 async function bootstrapFromDisk(services: BootstrapServices): Promise<BootstrapOutcome> {
-  const { host, paths, reporter, state } = services;
+  const { host, paths, reporter } = services;
   const marker = await host.files.stat(paths.marker);
   if (!marker.ok) return bootstrapFailure(marker.error);
   if (marker.value !== null) {
@@ -142,7 +141,6 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
   const named = await syncRevokedSshKeys(services);
   if (!named.ok) reporter.warn(formatError(named.error));
   run.value.succeed(IN_SERVICE_EVENT);
-  await warnAboutMissingRecoveryKeys(host, state, createEncryptedVolumeService(host, state));
   reporter.emit({ state: "done" });
   return { ok: true };
 }

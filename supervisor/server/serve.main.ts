@@ -38,7 +38,6 @@ import { withTimeoutFallback } from "../node/deadline.ts";
 import { createWriteBufferedState } from "../node/buffered-state.ts";
 import { removeStaleTemporaryFiles } from "../node/temporary-files.ts";
 import { UPGRADE_LOCK_GRANT_TIMER_UNIT } from "../upgrade/auto/grant-watch.ts";
-import { warnAboutMissingRecoveryKeys } from "../node/storage/volumes.ts";
 import { createApi } from "./app.ts";
 import { startAuditJournal } from "./audit-journal.ts";
 import { flushRefusalCountsUntil } from "./audit.ts";
@@ -185,7 +184,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     return 1;
   }
 
-  const { services, watches, volumes, inventoryOf } = createDaemonServices({
+  const { services, watches, inventoryOf } = createDaemonServices({
     gate,
     isNode: options.isNode,
     isKeptEtc,
@@ -234,10 +233,8 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   notify("READY=1");
   // Loading the library now spares the first caller the wait.
   setTimeout(loadX509, 0);
-  if (stateProblem === undefined) {
-    warnAboutMissingRecoveryKeys(host, state, volumes).catch((thrown: unknown) => emit(String(thrown)));
+  if (stateProblem === undefined)
     services.encryption?.warnAboutProblems().catch((thrown: unknown) => emit(String(thrown)));
-  }
   // Callers that passed port 0 read the port from this line.
   emit(`listening on port ${remote.port}, fingerprint ${identity.value.fingerprint}`);
 

@@ -220,7 +220,7 @@ export function createDaemonServices(start: DaemonStart) {
           },
         }),
   };
-  return { services, watches, volumes, inventoryOf };
+  return { services, watches, inventoryOf };
 }
 
 /**

@@ -152,6 +152,7 @@ export interface ApplyService {
 export interface LuksVolumeService {
   known(): readonly RecordedLuksVolume[];
   recovery(volume: RecordedLuksVolume, isReplacing: boolean): Promise<Result<Secret, AppError>>;
+  addRecoveryKey(volume: RecordedLuksVolume, key: Secret): Promise<Result<void, AppError>>;
   unlock(
     volume: RecordedLuksVolume,
     key: Secret,

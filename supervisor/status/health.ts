@@ -158,6 +158,15 @@ function checkServices(inputs: NodeHealthInputs): readonly CheckResult[] {
     else if (state === "locked") results.push({ code: "volume-locked", subject, cause: "locked" });
     else results.push({ code: "volume-device-missing", subject, cause: "the underlying device is missing" });
   }
+  // A locked volume cannot get a key, and has a fault already.
+  for (const { name: subject, unlock, state, hasRecoveryKey } of inputs.volumes) {
+    if (unlock !== "tpm2" || state !== "open" || hasRecoveryKey === undefined) continue;
+    results.push({
+      code: "volume-key-missing",
+      subject,
+      cause: hasRecoveryKey ? undefined : "only the TPM can unlock the volume",
+    });
+  }
   for (const { path, mounted } of inputs.mounts)
     results.push({ code: "not-mounted", subject: path, cause: mounted ? undefined : "not mounted" });
   for (const { name, up } of inputs.overlay)

@@ -119,7 +119,7 @@ describe("status", () => {
     expect((await lost.health()).status).toBe("degraded");
   });
 
-  test("is degraded, with a hint, for a locked volume or one whose disk is missing", async () => {
+  test("is degraded, with a hint, for a volume that is locked, lacks its disk or has no recovery key", async () => {
     const state = createInMemoryState();
     markBootstrapped(state);
     const volumes = [
@@ -135,6 +135,7 @@ describe("status", () => {
     expect(health.checks.filter(({ ok: isOk }) => !isOk)).toMatchObject([
       { name: "volume vault", ok: false, message: "locked; unlock it with `cctl luks unlock NODE vault`" },
       { name: "volume attic", ok: false, message: "the underlying device is missing" },
+      { name: "recovery key cellar", code: "volume-key-missing" },
     ]);
     expect((await createTestStatusService(state).node()).storage).not.toHaveProperty("volumes");
   });

@@ -5,7 +5,7 @@
  * which a recovery key opens. One VM is used; each test continues from the previous one.
  */
 import { afterAll, describe, expect, test } from "bun:test";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeAnswer, OperationsAnswer, RecoveryAnswer } from "../../api/wire.ts";
@@ -110,6 +110,21 @@ const stateOf = (node: NodeAnswer, name: string): string | undefined =>
 const isActiveWithVolumes = (node: NodeAnswer): boolean =>
   node.phase === "in-service" && node.kubernetes?.active === true && node.storage.volumes !== undefined;
 
+function readSavedKey(): string {
+  const saved = join(operator.directory, "store/recovery-keys");
+  const files = readdirSync(saved).filter((file) => file.endsWith("_vault.key"));
+  expect(files).toHaveLength(1);
+  return readFileSync(join(saved, files[0] ?? ""), "utf8");
+}
+
+const listSlotTypes = async (): Promise<readonly string[]> =>
+  ((await machine().shell.must("systemd-cryptenroll /dev/md/crypt | tail -n +2")).match(/[a-z]\w+/g) ?? []).toSorted();
+
+async function testKey(key: string): Promise<number | null> {
+  const command = `printf %s ${key} | cryptsetup open --test-passphrase --disable-external-tokens --key-file - /dev/md/crypt`;
+  return (await machine().shell.run(command, 300_000)).exitCode;
+}
+
 describe("encrypted volumes", () => {
   test("refuses a disk with a foreign volume and a TPM that measures nothing, without writing a byte", async () => {
     const vm = await boot("tpm-a");
@@ -139,7 +154,10 @@ describe("encrypted volumes", () => {
     writeFileSync(join(operator.directory, "node.yaml"), renderDocument("attic"));
     await operator.must(["apply", "node1", "--file", "node.yaml", "--yes"], 600_000);
     await operator.waitInService("node1", 900_000);
-    const node = await until("healthy", ({ health }) => health.verdict === "healthy");
+    const node = await until("degraded only by the missing key", ({ health }) => {
+      const failed = health.checks.filter((check) => !check.ok).map(({ code }) => code);
+      return health.verdict === "degraded" && failed.join() === "volume-key-missing";
+    });
     expect(node.storage.volumes).toEqual([
       { name: "vault", unlock: "tpm2", state: "open", hasRecoveryKey: false },
       { name: "attic", unlock: "passphrase", state: "open", hasRecoveryKey: false },
@@ -149,13 +167,12 @@ describe("encrypted volumes", () => {
     expect(dump.trim().split(/\s+/)).toEqual(["1", "tpm2"]);
     expect(await shell.must("cd /var/lib/corium/luks && stat -c '%n %a' *")).toBe("attic.key 600");
     expect(await shell.must("cat /proc/[0-9]*/cmdline | tr '\\0' ' '")).not.toContain("horse");
-    expect(await operator.must(["events", "node1"])).toContain("volume vault has no recovery key");
     await shell.must(`printf '%s' '${MARK}' >/srv/attic/mark; sync`);
   }, 1_500_000);
 
-  test("issues a recovery key only once, and stores it nowhere on the node", async () => {
-    const minted = await operator.must(["luks", "recovery", "node1", "vault", "--output", "json"], 300_000);
-    recoveryKey = (JSON.parse(minted) as RecoveryAnswer).recoveryKey;
+  test("the next apply adds a recovery key, which cctl saves and the node stores nowhere", async () => {
+    await operator.must(["apply", "node1", "--file", "node.yaml", "--yes"], 600_000);
+    recoveryKey = readSavedKey();
     expect(recoveryKey).toMatch(/^[a-z]{8}(-[a-z]{8}){7}$/);
     const again = await operator.cctl(["luks", "recovery", "node1", "vault"], 300_000);
     expect(again.exitCode).toBe(1);
@@ -167,8 +184,20 @@ describe("encrypted volumes", () => {
     );
     expect([search.exitCode, search.stdout]).toEqual([1, ""]);
     expect(await operator.must(["audit", "node1"])).toContain("/v1/luks/vault/recovery");
-    const node = await until("shown", ({ storage }) => storage.volumes?.[0]?.hasRecoveryKey === true);
-    expect(stateOf(node, "vault")).toBe("open");
+    const node = await until("healthy", ({ health }) => health.verdict === "healthy");
+    expect(node.storage.volumes?.[0]).toMatchObject({ state: "open", hasRecoveryKey: true });
+    expect(await listSlotTypes()).toEqual(["recovery", "tpm2"]);
+    expect(await testKey(recoveryKey)).toBe(0);
+  }, 900_000);
+
+  test("systemd-cryptenroll, which older releases use too, replaces that key like one of its own", async () => {
+    const minted = await operator.must(
+      ["luks", "recovery", "node1", "vault", "--replace", "--output", "json"],
+      300_000,
+    );
+    expect(await testKey(recoveryKey)).toBe(2);
+    recoveryKey = (JSON.parse(minted) as RecoveryAnswer).recoveryKey;
+    expect([readSavedKey(), await listSlotTypes()]).toEqual([recoveryKey, ["recovery", "tpm2"]]);
   }, 900_000);
 
   test("stops pods before closing the volumes at power-off, and unlocks both at the next boot", async () => {
@@ -191,7 +220,7 @@ describe("encrypted volumes", () => {
     expect(await operator.must(["logs", "node1", "corium-pods", "--previous"], 120_000)).toContain("pods did not exit");
   }, 1_800_000);
 
-  test("boots with a different TPM and names the locked volume; the recovery key opens and rebinds it", async () => {
+  test("boots with a different TPM and names the locked volume; the saved key opens and rebinds it", async () => {
     await powerOff();
     const { shell } = await boot("tpm-b");
     // Both volumes are locked early in a boot.
@@ -214,7 +243,7 @@ describe("encrypted volumes", () => {
     const wrong = await operator.cctl(["luks", "unlock", "node1", "vault"], 300_000, "not the key\n");
     expect([wrong.exitCode, wrong.stdout]).toEqual([1, ""]);
     expect(wrong.stderr).toContain("the passphrase or recovery key does not unlock volume vault");
-    const opened = await operator.cctl(["luks", "unlock", "node1", "vault"], 300_000, `${recoveryKey}\n`);
+    const opened = await operator.cctl(["luks", "unlock", "node1", "vault"], 300_000, "");
     expect(opened.stderr).toBe("");
     expect(opened.stdout).toBe("volume vault is unlocked\nthe TPM will unlock the volume again from the next boot\n");
     const node = await until("k0s runs", isActiveWithVolumes);

@@ -131,10 +131,11 @@ export async function startStoryNode(
     read: async () => undefined,
     startUnlessRunning: async () => ok(undefined),
   };
+  const volumes = createEncryptedVolumeService(machine, state);
   const collectors: StatusCollectors = {
     arrays: async () => [],
     mounts: async () => [],
-    volumes: async () => [],
+    volumes: () => volumes.read(volumes.known()),
     care: async () => undefined,
     overlay: async () => [],
     firewall: async () => undefined,
@@ -174,7 +175,7 @@ export async function startStoryNode(
     },
     caChallenge: createCaChallengeService(machine),
     connections,
-    volumes: createEncryptedVolumeService(machine, state),
+    volumes,
     arrayStarts: { stopped: async () => ok([]), start: () => Promise.reject(new Error("not in a story")) },
     unfinishedJoins: { free: async () => ok([]) },
     reset: createResetService({

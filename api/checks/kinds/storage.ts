@@ -76,6 +76,17 @@ export const STORAGE_CHECK_KINDS = {
     apply: "declared",
     area: "storage",
   },
+  "volume-key-missing": {
+    name: "recovery key {subject}",
+    meaning: "A volume that is bound to the TPM has no recovery key, so a firmware update could lock it permanently.",
+    severity: "degraded",
+    rank: "warning",
+    summary: "the encrypted volume {subject} has no recovery key",
+    fix: "apply the cluster file or document again, or run `cctl luks recovery NODE {subject}`",
+    graceMs: 0,
+    apply: "if-new",
+    area: "storage",
+  },
   "volume-device-missing": {
     name: "volume {subject}",
     meaning: "The device under an encrypted volume is missing.",

@@ -12,7 +12,8 @@ import { executeSharedChange } from "../../engine/shared-change.ts";
 import { MAX_CONCURRENT_NODES, mapConcurrently } from "../../nodes/many-nodes.ts";
 import type { ApplyPhase, ClusterPlan, MachinePhase, RollBackPhase } from "../model.ts";
 import { listStayingControllers } from "../plan/lint.ts";
-import type { ApplySession } from "../session.ts";
+import { addVolumeRecoveryKeys } from "../../actions/volume-recovery-keys.ts";
+import { type ApplySession, findCurrentClient } from "../session.ts";
 import { executeStorageAdditions } from "./add-storage.ts";
 import { restoreFounder, runFirstBoots } from "./first-boots.ts";
 import { growCluster } from "./grow.ts";
@@ -47,6 +48,7 @@ export function executeClusterPlan(session: ApplySession, plan: ClusterPlan): Pr
     "store-secrets": storeSecrets,
     "push-images": pushImageBundles,
     "add-storage": executeStorageAdditions,
+    "recovery-keys": (run, phase) => addRecoveryKeys(session, run, phase),
     backup: backUpControllers,
     "copy-volumes": executeCopies,
     "restore-volumes": executeRestores,
@@ -99,4 +101,16 @@ async function storeSecrets(run: Run, { nodes }: MachinePhase<"store-secrets">):
     },
   });
   return failuresToResult(failures, (label) => `failed to store the secrets on ${label}`);
+}
+
+async function addRecoveryKeys(
+  session: ApplySession,
+  { context, changes }: Run,
+  { nodes }: MachinePhase<"recovery-keys">,
+): Promise<Result<void, AppError>> {
+  await mapConcurrently(nodes, async (node) => {
+    const added = await addVolumeRecoveryKeys(context, findCurrentClient(session, node), node.document);
+    if (added.length > 0) changes.set(node, "recovery key", `added to ${added.join(", ")}`);
+  });
+  return ok(undefined);
 }

@@ -26,6 +26,7 @@ import { changesSharedSettings, lintCluster, listStayingControllers } from "./li
 import { moveMachines, openFirewalls, rebootMovedMachines } from "./move.ts";
 import { confirmSecondAddresses, lintClusterMove, moveCluster, releaseKeptAddresses } from "./move-cluster.ts";
 import { type InterimDocuments, planInterimDocuments } from "./pulls.ts";
+import { addRecoveryKeys } from "./recovery-keys.ts";
 import { lintRestore, listBackedUpWorkers } from "./restore.ts";
 import { lintSpace } from "./space.ts";
 import { addStorage, changesOnlyStorage } from "./storage.ts";
@@ -60,6 +61,7 @@ export function planCluster(found: ClusterSnapshot): ClusterPlan {
     addStorage(snapshot),
     ...changeMachinesInService(snapshot),
     joinNewMachines(snapshot),
+    addRecoveryKeys(snapshot),
     updateKubernetesNodes(snapshot),
     loadWorkerProfile(snapshot),
     releaseKeptAddresses(snapshot),

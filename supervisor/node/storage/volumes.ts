@@ -8,6 +8,7 @@ import type { Host } from "../../../lib/core/ports.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import type { Secret } from "../../../lib/core/secret.ts";
 import { ok } from "../../../lib/core/result.ts";
+import { addLuksRecoveryKey } from "../../../luks/add-recovery-key.ts";
 import type { LuksStatusReader } from "../../../luks/volumes.ts";
 import { createLuksRecoveryKey, unlockLuksVolumeAndRebindTpm, createLuksStatusReader } from "../../../luks/volumes.ts";
 import type { RecordedLuksVolume } from "../../../luks/model.ts";
@@ -26,6 +27,7 @@ export interface EncryptedVolumeService {
   readonly read: LuksStatusReader;
   known(): readonly RecordedLuksVolume[];
   recovery(volume: RecordedLuksVolume, isReplacing: boolean): Promise<Result<Secret, AppError>>;
+  addRecoveryKey(volume: RecordedLuksVolume, key: Secret): Promise<Result<void, AppError>>;
   unlock(volume: RecordedLuksVolume, key: Secret): Promise<Result<VolumeUnlockResult, AppError>>;
 }
 
@@ -63,6 +65,12 @@ export function createEncryptedVolumeService(host: Host, state: NodeStateStore):
           `a recovery key for volume ${volume.name} was created and returned to the client`,
         );
       return minted;
+    },
+    async addRecoveryKey(volume, key) {
+      const added = await addLuksRecoveryKey(host, volume, key);
+      read.forget();
+      if (added.ok) addEvent("recovery-key", "info", `volume ${volume.name} has the recovery key that the client sent`);
+      return added;
     },
     async unlock(volume, key) {
       const opened = await unlockLuksVolumeAndRebindTpm(host, volume, key);
@@ -109,23 +117,4 @@ async function startDependentUnits(
   await systemd.resetFailed(k0s);
   const started = await systemd.start(k0s, { noBlock: true });
   return started.ok ? [] : [started.error];
-}
-
-/**
- * Warns once per boot about TPM-bound volumes without a recovery key. Such a volume is lost if the TPM fails or refuses
- * to unlock it after a firmware change.
- */
-export async function warnAboutMissingRecoveryKeys(
-  host: Host,
-  state: NodeStateStore,
-  volumes: Pick<EncryptedVolumeService, "known" | "read">,
-): Promise<void> {
-  const reports = await volumes.read(volumes.known());
-  if (reports.length === 0 || state.meta.get("reminded-of-recovery") === state.bootId) return;
-  state.meta.set("reminded-of-recovery", state.bootId);
-  for (const { name, unlock, hasRecoveryKey } of reports) {
-    if (unlock !== "tpm2" || hasRecoveryKey !== false) continue;
-    const message = `volume ${name} has no recovery key: a firmware update or a new mainboard could lock it permanently; create one with \`cctl luks recovery NODE ${name}\``;
-    state.events.add({ atMs: host.clock.nowMs(), kind: "no-recovery-key", severity: "warning", message });
-  }
 }

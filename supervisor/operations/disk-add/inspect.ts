@@ -178,7 +178,7 @@ async function readLocalPassphrase(
  * Converts the plan to the API response. The confirmation token changes if the new document, the running document, a
  * disk or a disk's contents change.
  */
-export function toAddStorageResponse({ request, baseline, added, plan }: PlannedDiskAddition): AddStorageAnswer {
+export function toAddStorageResponse({ request, baseline, plan }: PlannedDiskAddition): AddStorageAnswer {
   const steps = plan.steps.map(({ id, title }) => ({ id, title }));
   const diskContents = plan.disks.map(({ entry, disk }) => [entry, disk.identity, disk.signatures, disk.partitions]);
   return {
@@ -189,12 +189,6 @@ export function toAddStorageResponse({ request, baseline, added, plan }: Planned
       "overwritten data cannot be recovered, even if a later step fails",
       "if a step fails, the new storage is unmounted and stopped, and the node keeps its current document",
       "added storage can only be removed with `cctl reset`; `cctl apply --previous` does not remove it",
-      ...added.luks
-        .filter(({ unlock }) => unlock === "tpm2")
-        .map(
-          ({ name }) =>
-            `only this machine's TPM can unlock volume ${name} until you run \`cctl luks recovery NODE ${name}\``,
-        ),
     ],
     warnings: plan.findings,
     confirmation: sha256Of(JSON.stringify([request, baseline.document.id, steps, diskContents])),

@@ -4,6 +4,7 @@ import { createInMemoryState } from "../../../state/open.ts";
 import type { FakeApi } from "../../../test/support/fake-api.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { FakeDataVolume } from "../../../test/support/fake-cryptsetup/data-volume.ts";
+import { fakeRecoveryKey } from "../../../test/support/fake-cryptsetup/system-volumes.ts";
 
 const uuid = "11111111-2222-4333-8444-555555555555";
 const unit = "systemd-cryptsetup@corium\\x2dluks\\x2dvault.service";
@@ -47,6 +48,32 @@ describe("POST /v1/luks/NAME/recovery", () => {
     expect([again.status, again.json["reason"]]).toEqual([409, "has-recovery-key"]);
     const replaced = await api.call("POST", "/v1/luks/vault/recovery", { json: { replace: true } });
     expect(replaced.json["recoveryKey"]).toBe("recovery-2");
+  });
+
+  test("adds the client's key as a recovery slot, accepts it again, and refuses another", async () => {
+    const { api, luks } = await createNode();
+    const add = (n: number) =>
+      api.call("POST", "/v1/luks/vault/recovery", { json: { recoveryKey: fakeRecoveryKey(n).reveal() } });
+    expect([(await add(1)).status, (await add(1)).status, (await add(2)).json["reason"]]).toEqual([
+      200,
+      200,
+      "has-recovery-key",
+    ]);
+    expect(luks.describe()?.slots.toSorted((a, b) => a.kind.localeCompare(b.kind))).toEqual([
+      { kind: "recovery", opens: fakeRecoveryKey(1).reveal() },
+      { kind: "tpm2", opens: "a:7" },
+    ]);
+    const traces = [api.state.audit.last(), api.state.events.last(), api.fake.calls];
+    expect([JSON.stringify(traces).includes("bbbbbbbb"), api.fake.paths("/run/corium/luks")]).toEqual([false, []]);
+  });
+
+  test("refuses a client's key that is weak, or that the TPM cannot authorize", async () => {
+    const { api, luks } = await createNode();
+    const add = async (recoveryKey: string) =>
+      (await api.call("POST", "/v1/luks/vault/recovery", { json: { recoveryKey } })).json["reason"];
+    expect(await add("hunter2")).toBe("invalid-key");
+    luks.tpm = "a:new";
+    expect([await add(fakeRecoveryKey(1).reveal()), luks.describe()?.slots.length]).toEqual(["locked", 1]);
   });
 
   test("refuses the operator role and an unknown volume", async () => {

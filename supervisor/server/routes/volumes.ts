@@ -2,6 +2,7 @@ import { z } from "zod";
 import type { ErrorCode } from "../../../lib/core/error-code.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { RecordedLuksVolume } from "../../../luks/model.ts";
+import { parseRecoveryKey } from "../../../luks/system/recovery-key.ts";
 import { Secret } from "../../../lib/core/secret.ts";
 import type { RecoveryAnswer, UnlockAnswer } from "../../../api/wire.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
@@ -12,6 +13,9 @@ import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const recoverySchema = z.strictObject({
   replace: z.boolean().optional().meta({ description: "invalidate the volume's existing recovery keys" }),
+  recoveryKey: z.string().optional().meta({
+    description: "the first recovery key of a TPM volume, which the client has generated and stored",
+  }),
 });
 const unlockSchema = z.strictObject({
   key: z.string().min(1).meta({ description: "a passphrase or a recovery key" }),
@@ -23,7 +27,7 @@ export const ENCRYPTED_VOLUME_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/luks/:name/recovery",
     role: "admin",
-    summary: "Create a recovery key for an encrypted volume; the key appears only in this response and is never stored",
+    summary: "Add a recovery key to an encrypted volume; the node keeps no copy of the key",
     refuses: { 404: "encrypted volume not found" },
     schema: recoverySchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
@@ -66,9 +70,15 @@ async function handleCreateRecoveryKey(
   const volume = findVolume(context);
   if (volume instanceof ErrorResponse) return volume;
   const { services, body } = context;
-  const minted = await runApiChangeExclusively(services, () =>
-    services.volumes.recovery(volume, body.replace === true),
-  );
+  const given = body.recoveryKey === undefined ? undefined : parseRecoveryKey(body.recoveryKey);
+  if (given?.ok === false) return problem(400, formatErrorForResponse(given.error), { reason: given.error.code });
+  if (given !== undefined && (body.replace === true || volume.unlock !== "tpm2"))
+    return problem(400, "recoveryKey is only for the first key of a TPM volume", { reason: "not-together" });
+  const minted = await runApiChangeExclusively(services, async () => {
+    if (given === undefined) return services.volumes.recovery(volume, body.replace === true);
+    const added = await services.volumes.addRecoveryKey(volume, given.value);
+    return added.ok ? given : added;
+  });
   if (!minted.ok) return toProblemResponse(minted.error);
   const response: RecoveryAnswer = { volume: volume.name, recoveryKey: minted.value.reveal() };
   return jsonResponse(200, response);
