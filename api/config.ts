@@ -43,6 +43,8 @@ export interface ConfigAnswer {
    * instead.
    */
   readonly etag: string;
+  /** The values that the cluster keeps instead of the defaults, by field. Absent on nodes before 0.3. */
+  readonly inherited?: Readonly<Record<string, unknown>>;
 }
 
 /** The document that was applied before the current one. */
@@ -217,6 +219,8 @@ export interface ApplyAnswer {
   /** Human-readable descriptions of the change's noticeable effects. */
   readonly consequences: readonly string[];
   readonly warnings: readonly Finding[];
+  /** The values that the cluster keeps instead of the defaults, each with the line that changes it. */
+  readonly inherited?: readonly string[];
   readonly etag?: string;
   readonly operation?: string;
   /** After an apply, the volumes whose claim a changed add-on no longer has. */

@@ -112,6 +112,7 @@ export interface BackupSummary {
   readonly cluster: { readonly name: string; readonly id: string };
   readonly datastore: "etcd" | "sqlite";
   readonly encryptedSecrets?: boolean;
+  readonly inherited?: Readonly<Record<string, unknown>>;
   readonly addresses: RecordedNodeIps;
   readonly controllers: readonly { readonly name: string; readonly address?: string; readonly isSelf: boolean }[];
   readonly addons?: readonly string[];

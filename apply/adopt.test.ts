@@ -47,7 +47,11 @@ function createNodeWithoutBaseline(text: string, addresses: RecordedNodeIps = {}
   fake.put("/etc/machine-id", "m\n");
   fake.drop("/etc/corium/config.yaml");
   let row: AppliedConfigBaseline | undefined;
-  const baseline = { get: () => row, set: (next: AppliedConfigBaseline) => void (row = next) };
+  const baseline = {
+    ...node.state().baseline,
+    get: () => row,
+    set: (next: AppliedConfigBaseline) => void (row = next),
+  };
   const state: NodeStateStore = { ...node.state(), baseline };
   const dependencies = { ...node.dependencies, state };
   return {
@@ -80,9 +84,18 @@ test("records the running document as the baseline in one operation, writes only
 test("adopts a node that was installed without Autopilot, and records that", async () => {
   const node = createNodeWithoutBaseline(PLAIN);
   const unit = "/etc/systemd/system/k0scontroller.service";
-  node.fake.put(unit, (node.fake.text(unit) ?? "").replace("update-prober", "autopilot,update-prober"));
+  for (const path of [unit, `${unit}.d/60-corium-kubelet.conf`])
+    node.fake.put(path, (node.fake.text(path) ?? "").replace("update-prober", "autopilot,update-prober"));
   expect(await node.adopt(PLAIN)).toMatchObject({ answer: { status: "adopted" } });
   expect(node.state.baseline.get()?.isAutopilotOff).toBe(true);
+});
+
+test("adopts an upgraded node with the settings that it had inherited", async () => {
+  const off =
+    "kubernetes: {encryptSecrets: false, audit: false, podSecurity: {level: privileged}}\nfirewall: {enabled: false}\n";
+  const node = createNodeWithoutBaseline(`${PLAIN}${off}cluster: {kubeletDirectory: /var/lib/k0s/kubelet}\n`);
+  expect(await node.adopt(PLAIN)).toMatchObject({ answer: { status: "adopted" } });
+  expect(node.state.baseline.inherited()).toMatchObject({ "kubernetes.audit": false });
 });
 
 test("refuses an operator's document that turns off the API they are using", async () => {

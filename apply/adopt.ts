@@ -5,7 +5,9 @@
 import type { AdoptAnswer, ConfigReason } from "../api/wire.ts";
 import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
-import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../config/load.ts";
+import type { InheritedSettings } from "../config/inherited.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../config/load.ts";
+import { migrateOldDefaults } from "../config/old-defaults.ts";
 import { getValueAtPath } from "../config/path.ts";
 import { collectInlineSecrets } from "../config/secrets/secrets.ts";
 import { chooseAddressesToRecord } from "../k0s/addresses.ts";
@@ -72,7 +74,7 @@ export async function adoptBaseline(
       "closes-api",
       "api.enabled: this document disables the API that you are using, so adopting it would lock you out; pass the document that was last applied, or adopt this one on the node's console",
     );
-  const found = await compareNodeWithDocument(dependencies, document);
+  const found = await compareNodeWithText(dependencies, request.text);
   if (!found.ok)
     return applyRefusal(
       503,
@@ -89,7 +91,7 @@ export async function adoptBaseline(
   const run = beginOperation(dependencies, "baseline-adopt", request.requester);
   if (!run.ok) return busyApplyRefusal(run.error);
   const operation = run.value.id;
-  const recorded = await recordAdoptedBaseline(dependencies, request, { ...found.value, document });
+  const recorded = await recordAdoptedBaseline(dependencies, request, found.value);
   if (!recorded.ok) {
     const failureReason = formatError(recorded.error);
     run.value.fail(failureReason);
@@ -107,6 +109,28 @@ interface NodeComparison {
   readonly k0sVersion: string;
   readonly rendered: AppliedConfigBaseline["rendered"];
   readonly secrets: ReadonlyMap<string, Secret>;
+}
+
+interface TextComparison extends NodeComparison {
+  readonly document: Document;
+  readonly inherited: InheritedSettings;
+}
+
+/** The record of the inherited settings may be lost with the baseline, so only the files tell whether the node has any. */
+async function compareNodeWithText(
+  dependencies: ApplyDependencies,
+  text: string,
+): Promise<Result<TextComparison, AppError>> {
+  let best: TextComparison | undefined;
+  for (const inherited of [dependencies.state.baseline.inherited(), migrateOldDefaults(text)]) {
+    const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited });
+    if (document === undefined || best?.differences.length === 0) continue;
+    const found = await compareNodeWithDocument(dependencies, document);
+    if (!found.ok) return found;
+    if (best === undefined || found.value.differences.length < best.differences.length)
+      best = { ...found.value, document, inherited };
+  }
+  return best === undefined ? fail("adopt", "the document is invalid") : ok(best);
 }
 
 /**
@@ -255,7 +279,7 @@ async function findUnitDifference(
 async function recordAdoptedBaseline(
   { host, state, paths }: ApplyDependencies,
   request: AdoptDocumentRequest,
-  { document, node, k0sVersion, rendered, secrets }: NodeComparison & { readonly document: Document },
+  { document, inherited, node, k0sVersion, rendered, secrets }: TextComparison,
 ): Promise<Result<void, AppError>> {
   const source = [{ path: paths.config, recorded: undefined, content: request.text }];
   const kept = await backUpHandEditedFiles(host, paths.stateDir, await findHandEdits(host, paths.stateDir, source));
@@ -269,6 +293,7 @@ async function recordAdoptedBaseline(
   return runStateTransaction(state, () => {
     const stored = state.documents.add({ text, atMs, requester, origin: "apply" });
     const baselineFields = { document, stored, secrets, k0sVersion, rendered, atMs, fingerprintKey, isHandedOver };
+    state.baseline.inherit(inherited);
     state.baseline.set(buildConfigBaseline({ ...node, ...baselineFields }));
     if (state.meta.get("in-service-at-ms") === undefined) state.meta.set("in-service-at-ms", String(atMs));
   });

@@ -44,6 +44,7 @@ const ADDED_FIELDS: Readonly<Record<string, string>> = {
   "backup.volumes.overrides": "0.2.1",
   "dns.useDhcpDomains": "0.2.2",
   firewall: "0.2",
+  "firewall.enabled": "0.3",
   "install.encrypt": "0.2",
   "k0s.certificateRenewal": "0.2",
   "kubernetes.audit": "0.2.2",

@@ -249,10 +249,10 @@ describe("defaults", () => {
   test("fills in a complete document from just a role", () => {
     expect(parse("role: single\n").document).toEqual({
       role: "single",
-      cluster: { name: "corium", subjectAltNames: [] },
+      cluster: { name: "corium", subjectAltNames: [], kubeletDirectory: "/var/lib/kubelet" },
       network: { podCIDR: "10.244.0.0/16", serviceCIDR: "10.96.0.0/12", cni: "kuberouter" },
       storage: { type: "sqlite" },
-      node: { labels: {}, taints: [] },
+      node: { labels: {}, taints: [], kubelet: { seccompDefault: true } },
       addons: [],
       manifests: [],
       ha: { enabled: false, unicastPeers: [] },
@@ -262,8 +262,9 @@ describe("defaults", () => {
       disks: [],
       zfs: [],
       wireguard: [],
+      firewall: { operators: ["0.0.0.0/0", "::/0"] },
       k0s: { patch: {} },
-      kubernetes: {},
+      kubernetes: { encryptSecrets: true, audit: true, podSecurity: { level: "baseline" } },
     });
   });
 

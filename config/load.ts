@@ -26,6 +26,7 @@ import {
   type DocumentProblem,
   type TextPosition,
 } from "./yaml/yaml.ts";
+import { type InheritedSettings, withInheritedOrDefaultSettings } from "./inherited.ts";
 
 export interface ParseDocumentOptions {
   /** The file name to show in findings. */
@@ -39,6 +40,8 @@ export interface ParseDocumentOptions {
   readonly allowsFutureCa?: boolean;
   /** The k0s versions that this release supports. If omitted, there is no warning about an unlisted version. */
   readonly k0sVersions?: readonly string[];
+  /** The values that the node's cluster has instead of the defaults. A new cluster has none. */
+  readonly inherited?: InheritedSettings | undefined;
 }
 
 export interface ParsedDocument {
@@ -48,6 +51,8 @@ export interface ParsedDocument {
   readonly omitted: number;
   /** The document with defaults applied. It is present if and only if there are no errors. */
   readonly document?: Document;
+  /** The same document without defaults and inherited values. */
+  readonly written?: DocumentBeforeDefaults;
   /** The configuration as plain data, before nulls are dropped. It is present whenever the YAML could be parsed. */
   readonly raw?: unknown;
   /**
@@ -126,7 +131,13 @@ function decodeAndValidate(text: string | Uint8Array, options: ParseDocumentOpti
   const all = addPasteArtifactHints(toPositionedFindings(decoded, reported, options), text);
   const result = { ...limitFindings(explainEncryptedFile(all, text)), raw: decoded.root, positionOf };
   if (all.some(({ severity }) => severity === "error")) return result;
-  return { ...result, document: withDocumentDefaults(value as DocumentBeforeDefaults) };
+  const written = value as DocumentBeforeDefaults;
+  // Validation drops a null, which for the firewall means that it is off.
+  const turnedOff = decoded.root["firewall"] === null && { firewall: { enabled: false } };
+  const document = withDocumentDefaults(
+    withInheritedOrDefaultSettings(written, { ...options.inherited, ...turnedOff }),
+  );
+  return { ...result, document, written };
 }
 
 function findEmptyKeyProblems(decoded: DecodedYaml): readonly DocumentProblem[] {

@@ -117,7 +117,7 @@ users:
     const original = new Secret("token", gzipSync(kubeconfig).toString("base64"));
     const moved = replaceJoinTokenServer(original, () => new URL(SERVER));
     const settings = { kubeletDirectory: KUBELET_DIRECTORIES[0], revoked: [{ issuer: "ca", serial: "01" }] };
-    const token = moved.ok ? addClusterSettingsToToken(moved.value, settings) : moved;
+    const token = moved.ok ? addClusterSettingsToToken(moved.value, { ...settings, inherited: {} }) : moved;
     if (!token.ok) throw new Error(token.error.message);
     return `${token.value.reveal()}\n`;
   }

@@ -1,5 +1,5 @@
 import type { Document } from "../config/document.ts";
-import { DEFAULT_KUBELET_DIRECTORY, kubeletDirectoryOf } from "../config/kubernetes/kubelet-directory.ts";
+import { K0S_KUBELET_DIRECTORY, kubeletDirectoryOf } from "../config/kubernetes/kubelet-directory.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { kubeletNodeIps } from "./addresses.ts";
 import { formatLabels, formatTaint } from "./labels/model.ts";
@@ -53,7 +53,7 @@ export function k0sInstallArgv(
   if (document.role !== "worker") argv.push("--disable-components", disabled.join(","));
   if (joinsExistingCluster(document)) argv.push("--token-file", K0S_JOIN_TOKEN_PATH);
   const kubeletDirectory = kubeletDirectoryOf(document);
-  if (kubeletDirectory !== DEFAULT_KUBELET_DIRECTORY) argv.push("--kubelet-root-dir", kubeletDirectory);
+  if (kubeletDirectory !== K0S_KUBELET_DIRECTORY) argv.push("--kubelet-root-dir", kubeletDirectory);
   const ips = kubeletNodeIps(document, addresses);
   if (ips.length > 0) argv.push("--kubelet-extra-args", `--node-ip=${ips.join(",")}`);
   const { labels, taints } = document.node;

@@ -1,6 +1,6 @@
 /** The kubelet's kubeconfig is always in k0s's directory. The certificates that it names are in the kubelet's own. */
 import {
-  DEFAULT_KUBELET_DIRECTORY,
+  K0S_KUBELET_DIRECTORY,
   KUBELET_DIRECTORIES,
   type KubeletDirectory,
 } from "../config/kubernetes/kubelet-directory.ts";
@@ -15,7 +15,7 @@ const findNamedDirectory = (kubeconfig: string): KubeletDirectory | undefined =>
 /** Returns the directory whose certificates the kubelet uses, or the default one if it has no kubeconfig. */
 export async function readKubeletDirectory({ files }: Host): Promise<KubeletDirectory> {
   const kubeconfig = await files.readText(KUBELET_KUBECONFIG_PATH);
-  return findNamedDirectory(kubeconfig.ok ? kubeconfig.value : "") ?? DEFAULT_KUBELET_DIRECTORY;
+  return findNamedDirectory(kubeconfig.ok ? kubeconfig.value : "") ?? K0S_KUBELET_DIRECTORY;
 }
 
 /**

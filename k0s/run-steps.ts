@@ -2,7 +2,7 @@
  * The step executors that store k0s's join token and install and start its unit. The waiting logic is in
  * service/control.ts.
  */
-import { DEFAULT_KUBELET_DIRECTORY } from "../config/kubernetes/kubelet-directory.ts";
+import { K0S_KUBELET_DIRECTORY } from "../config/kubernetes/kubelet-directory.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
@@ -141,7 +141,7 @@ async function install(step: K0sInstallStep, context: StepContext): Promise<Resu
     return persistUnit(step.unit, host);
   }
   const kubeletDirectory = unitCommandFromInstallArgv(step.argv).flags.get("kubelet-root-dir");
-  const cleaned = await removeOrphanedKubeletCredentials(host, kubeletDirectory ?? DEFAULT_KUBELET_DIRECTORY);
+  const cleaned = await removeOrphanedKubeletCredentials(host, kubeletDirectory ?? K0S_KUBELET_DIRECTORY);
   if (!cleaned.ok) return cleaned;
   // --force is only for replacing a unit, because on a first install k0s would warn that the unit is missing.
   const force = found.value === "other" ? ["--force"] : [];

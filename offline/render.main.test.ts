@@ -41,7 +41,7 @@ describe("corium render", () => {
     expect(out).toContain("==> /etc/k0s/k0s.yaml (0600)\n");
     expect(out).toContain("==> /etc/hostname (0644)\nc1\n");
     expect(out).toContain(
-      "/usr/bin/k0s install controller --config /etc/k0s/k0s.yaml --disable-components autopilot,update-prober --kubelet-extra-args --node-ip=192.0.2.7\n",
+      "/usr/bin/k0s install controller --config /etc/k0s/k0s.yaml --disable-components autopilot,update-prober --kubelet-root-dir /var/lib/kubelet --kubelet-extra-args --node-ip=192.0.2.7\n",
     );
     expect(out).toContain("==> units\nk0scontroller.service\n");
     expect(out).not.toContain("hunter22");

@@ -61,6 +61,8 @@ test("every field that may change in service is rendered by some part", () => {
     .filter((pattern) => !changeableFields.some((parent) => /^[.[]/.test(pattern.replace(parent, ""))))
     // The daemon reads these fields directly from the document.
     .filter((pattern) => !pattern.startsWith("api.") && pattern !== "k0s.certificateRenewal")
+    // A parsed document has no firewall block if this field is false.
+    .filter((pattern) => pattern !== "firewall.enabled")
     // A secret is always rendered as a placeholder, whatever its value or source.
     .filter((pattern) => !/\.(?:authPass|password|privateKey|valuesFrom|contentFrom)/.test(pattern))
     .filter((pattern) => {

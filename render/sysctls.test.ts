@@ -11,6 +11,7 @@ import { type FakeHost, MachineDied } from "../test/support/fake-host.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../test/support/first-boot.ts";
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";
 import { parseSysctls, sysctlPath } from "./sysctls.ts";
+import { migrateOldDefaults } from "../config/old-defaults.ts";
 
 afterEach(cleanUpApplyTestNodes);
 
@@ -118,7 +119,7 @@ test.each([
 
 test("hashes empty sysctls like an absent field, and a number like its string", () => {
   const hashOf = (text: string): string => {
-    const { document } = parse(text);
+    const { document } = parseDocument(text, { nowMs: 0, inherited: migrateOldDefaults(text) });
     if (document === undefined) throw new Error(`not valid: ${text}`);
     return hashRenderInputs({
       document,

@@ -5,6 +5,8 @@ import { rowToStoredDocument } from "./documents.ts";
 import type { AppliedConfigBaseline, RenderedFileDigests } from "./model.ts";
 import { createKeyValueRepository } from "./meta.ts";
 import { createDbRevisionReader, type Database } from "./sqlite.ts";
+import type { InheritedSettings } from "../config/inherited.ts";
+import { readInheritedSettings, writeInheritedSettings } from "./inherited.ts";
 
 /**
  * Stores the baseline, the configuration that the node currently runs. It is a single row that is replaced as a whole.
@@ -13,6 +15,10 @@ export interface ConfigBaselineRepository {
   get(): AppliedConfigBaseline | undefined;
   /** Replaces the baseline. Its document must already be stored in `documents`. */
   set(baseline: AppliedConfigBaseline): void;
+  /** Returns the values that complete this node's documents. Every parse of one needs them. */
+  inherited(): InheritedSettings;
+  /** Takes over the values of the cluster that the node joins or restores. */
+  inherit(settings: InheritedSettings): void;
 }
 
 interface Row extends Omit<DocumentRow, "at_ms"> {
@@ -54,10 +60,16 @@ export function createConfigBaselineRepository(database: Database): ConfigBaseli
       ...(meta.get("autopilot-off") !== undefined && { isAutopilotOff: true }),
     };
   }
+  // Nearly every poll of every watch needs the baseline, which includes the whole document.
+  const get = () => cached(revision(), read);
+  const cachedInherited = createLastValueCache<InheritedSettings>();
+  const inherited = () => cachedInherited(revision(), () => readInheritedSettings(meta, get()?.document));
   return {
-    // Nearly every poll of every watch needs the baseline, which includes the whole document.
-    get: () => cached(revision(), read),
+    get,
+    inherited,
+    inherit: (settings) => writeInheritedSettings(meta, settings, get()?.document),
     set: database.transaction((baseline: AppliedConfigBaseline) => {
+      writeInheritedSettings(meta, inherited(), baseline.document);
       if (baseline.vrrpInterface === undefined) meta.remove("vrrp-interface");
       else meta.set("vrrp-interface", baseline.vrrpInterface);
       if (baseline.isAutopilotOff === true) meta.set("autopilot-off", "yes");

@@ -26,6 +26,8 @@ export type StateMetadataKey =
   | "vrrp-interface"
   /** The part of the baseline that says that k0s runs without Autopilot (state/baseline.ts). */
   | "autopilot-off"
+  /** The values that the cluster has instead of the defaults (state/inherited.ts). */
+  | "inherited-settings"
   /** The last audit record of the console that the daemon has printed at its start (supervisor/server/audit-journal.ts). */
   | "audit-printed-seq"
   /** The random key for secret fingerprints. It is never shown. */

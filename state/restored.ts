@@ -2,6 +2,7 @@ import type { FirstBootRestore, RehearsalPlan, RehearsalStatus } from "../api/re
 import type { Document } from "../config/document.ts";
 import type { KeyValueRepository } from "./meta.ts";
 import type { CompletedCniHandover } from "./model.ts";
+import type { InheritedSettings } from "../config/inherited.ts";
 
 /** The record of the last restore onto this node. A reset erases it. */
 export interface RestoreRecord {
@@ -19,7 +20,11 @@ export interface RestoreRecord {
    */
   readonly former: readonly { readonly name: string; readonly address: string }[];
   /** Present only for a restore at first boot, which continues from the backup's data instead of creating a cluster. */
-  readonly firstBoot?: { readonly isUnpacked: boolean; readonly handedOver?: CompletedCniHandover };
+  readonly firstBoot?: {
+    readonly isUnpacked: boolean;
+    readonly handedOver?: CompletedCniHandover;
+    readonly inherited?: InheritedSettings;
+  };
   /** Absent in records from older releases, which did not wait for workloads. */
   readonly workload?: PostRestoreWorkloadStatus;
   readonly rehearsal?: RehearsalRecord;

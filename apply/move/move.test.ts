@@ -24,7 +24,7 @@ describe.each([
   [
     "a node with kubelet limits",
     `${SINGLE}\nnode: {name: n1, kubelet: {maxPods: 50}}`,
-    ["k0s.yaml", "k0scontroller.service", "60-corium-kubelet.conf"],
+    ["k0s.yaml", "k0scontroller.service"],
   ],
 ])("%s", (_, head, files) => {
   test("replaces the old address everywhere and emits an event", async () => {
@@ -32,7 +32,13 @@ describe.each([
     expect(await one.tell(await one.move())).toMatchObject({
       answer: { move: { from: OLD_NODE_ADDRESS, to: NEW_NODE_ADDRESS } },
     });
-    const everywhere = ["config.yaml", "40-corium-eno1.network", "50-corium-address.conf", ...files];
+    const everywhere = [
+      "config.yaml",
+      "40-corium-eno1.network",
+      "50-corium-address.conf",
+      "60-corium-kubelet.conf",
+      ...files,
+    ];
     expect([one.naming(OLD_NODE_ADDRESS), one.naming(NEW_NODE_ADDRESS).toSorted()]).toEqual([
       [],
       everywhere.toSorted(),

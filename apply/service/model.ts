@@ -36,6 +36,8 @@ export interface ApplyDependencies {
   readonly timeoutMs?: number;
   /** Absent on a system without slots. */
   readonly keylessSlot?: KeylessSlot | undefined;
+  /** Returns the version of the release in the other slot, if there is one. */
+  readonly findOtherRelease?: (() => string | undefined) | undefined;
   /** Returns the number of the API connection that was opened last. */
   readonly lastConnection?: () => number;
   /**

@@ -55,6 +55,7 @@ import { checkNewChartFilesPresent } from "../chart-files.ts";
 import { planSecretEncryptionChange } from "../secret-encryption.ts";
 import { secretNameFromPath } from "../../config/secrets/secret-files.ts";
 import { recordSecretValues } from "../../provision/machine/secret-history.ts";
+import { describeEndOfRollback, listInheritedSettings } from "../inherited.ts";
 
 /** Handles one apply request, from the document's text to the response. A dry run or a refusal leaves no trace. */
 export async function handleApplyRequest(
@@ -138,7 +139,8 @@ async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Prom
   if ("kind" in coordination) return coordination;
   const encryption = await planSecretEncryptionChange(node, request);
   if (!encryption.ok) return refusalFromError(409, encryption.error);
-  const consequences = [...basePlan.consequences, ...encryption.value];
+  const consequences = [...basePlan.consequences, ...encryption.value, ...describeEndOfRollback(node, request)];
+  const inherited = listInheritedSettings(node, request);
   const { stacks } = contents.value;
   // Without its secret content, a stack would seem to lose objects that k0s keeps.
   const pruning = {
@@ -164,6 +166,7 @@ async function planAndCheck(node: ApplyDependencies, request: ParsedApply): Prom
       ...warnings,
       ...(await lintIdlePrunes(host, plan, pruning)),
     ]),
+    ...(inherited.length > 0 && { inherited }),
     ...coordination,
     ...mode.value.answer,
     ...(request.isRollingStep === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),

@@ -16,6 +16,7 @@ import { discoverApplications } from "./discover.ts";
 import { formatApplicationPlan, planApplicationPhases } from "./phases.ts";
 import { executeStarts } from "./roll-back.ts";
 import { listChangedApplications, selectCopies } from "./select.ts";
+import type { InheritedSettings } from "../../config/inherited.ts";
 
 export interface CopyStep {
   /** Whole lines for the plan. */
@@ -37,8 +38,8 @@ interface PlannedApply {
   readonly skipsBackup: boolean;
 }
 
-const parse = (text: string): Document | undefined =>
-  parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document;
+const parse = (text: string, inherited?: InheritedSettings): Document | undefined =>
+  parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited }).document;
 
 /** `changing` is a node that the apply changes, with its response to the dry run. */
 export async function prepareCopyStep(
@@ -63,7 +64,7 @@ export async function prepareCopyStep(
   const { current } = controller.value;
   const merged = current && blocks ? mergeClusterWideBlocks(current.text, blocks) : ok(text);
   if (!merged.ok) return merged;
-  const next = parse(merged.value);
+  const next = parse(merged.value, current?.inherited);
   if (current === undefined || next === undefined) return ok(NOTHING_TO_COPY);
   const controllers = [controller.value];
   const plans = await discoverApplications(context, {

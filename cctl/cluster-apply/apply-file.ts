@@ -22,6 +22,7 @@ import {
   findPlanRefusal,
   formatClusterPlan,
   formatDeadAddresses,
+  formatClusterInheritedSettings,
   formatNodeWarnings,
   formatPeersForHub,
   formatQuestion,
@@ -101,6 +102,7 @@ function showAndConfirm(
   changes.include(plan.machines);
   for (const { label, status } of plan.machines) if (!initialStatuses.has(label)) initialStatuses.set(label, status);
   for (const warning of formatNodeWarnings(plan)) context.io.err(`${warning}\n`);
+  if (plans.length === 1) for (const line of formatClusterInheritedSettings(plan)) context.io.err(`${line}\n`);
   const [error, hasWork] = [findPlanRefusal(plan), plan.phases.length > 0 && !isAgreed];
   return confirmPlan(context, {
     text: error || hasWork ? formatClusterPlan(plan, context.paint) : "",

@@ -16,7 +16,7 @@ import { formatFirstBootPlan } from "../output/first-boot.ts";
 import { type HubPeer, formatHubPeers } from "../output/hub-peers.ts";
 import { formatErasurePlan } from "../erasure/plan.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
-import { findLastingWarnings, formatApplyPlan } from "../output/plan.ts";
+import { findLastingWarnings, formatInheritedSettings, formatApplyPlan } from "../output/plan.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
 import { formatRestoreComparison } from "../output/restore-comparison.ts";
 import { formatStrandedVolumes } from "../output/stranded-volumes.ts";
@@ -229,6 +229,7 @@ function formatChanges(machines: readonly PlannedMachine[], paint: Colorizer): r
     ...answer,
     warnings: answer.warnings.filter(({ line }) => line === undefined),
     missingSecrets: [],
+    inherited: [],
   });
   const format = (answer: ApplyAnswer): string => formatApplyPlan(withoutPositions(answer), "", paint);
   // All controllers get the same secret content, but each has its own fingerprint of it.
@@ -258,6 +259,9 @@ export const formatNodeWarnings = ({ machines }: ClusterPlan): readonly string[]
       status.config.state === "drifted" ? [`warning: the node has drifted; see cctl diff ${client.name}`] : [];
     return [...warnings, ...drift].map((text) => `${machine.name}: ${escapeControlChars(text, "line-feeds")}`);
   });
+
+export const formatClusterInheritedSettings = ({ machines }: ClusterPlan): readonly string[] =>
+  formatInheritedSettings([...new Set(machines.flatMap(({ answer }) => answer?.inherited ?? []))]);
 
 export function listDroppedPeers({ machines }: ClusterPlan): readonly string[] {
   const peers = machines.flatMap(({ droppedPeers = [] }) => droppedPeers);

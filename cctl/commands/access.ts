@@ -4,7 +4,7 @@
  */
 import { stringify } from "yaml";
 import type { Document } from "../../config/document.ts";
-import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -20,6 +20,7 @@ import { printWarnings } from "../shell/print-warnings.ts";
 import { parseGrantOptions, requestKubeconfig } from "./kubeconfig-request.ts";
 import { kubeconfigGrantCommands } from "./revocation/kubeconfigs.ts";
 import { buildWorkerDocument, listWorkerNotices, type WorkerSettings } from "./worker-document.ts";
+import { migrateOldDefaults } from "../../config/old-defaults.ts";
 
 const fileFlags: readonly FlagSpec[] = [
   {
@@ -126,12 +127,15 @@ async function workerConfig(context: CctlContext, args: ParsedArguments): Promis
   if (!config.ok) return config;
   const nowMs = context.clock.nowMs();
   const running = config.value.json.document;
-  const { document } = checkDocumentOffline(running, { file: client.label, nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+  const inherited = config.value.json.inherited ?? migrateOldDefaults(running);
+  const { document, written } = parseDocument(running, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited });
   if (document === undefined) return fail("document", `this client cannot parse the document of ${client.label}`);
+  // The token carries a directory that the cluster has only inherited.
+  const worker = { ...settings.value, kubeletDirectory: written?.cluster?.kubeletDirectory };
   // Validate a draft before creating the token. If the document were refused later, the unused token would only be a
   // security risk.
   const draft = validateWorkerDocument(
-    stringify(buildWorkerDocument(document, settings.value, { tokenFrom: { file: "/token" } })),
+    stringify(buildWorkerDocument(document, worker, { tokenFrom: { file: "/token" } })),
     nowMs,
   );
   if (!draft.ok) return draft;
@@ -139,7 +143,7 @@ async function workerConfig(context: CctlContext, args: ParsedArguments): Promis
   if (!minted.ok) return minted;
   const { token, expiresAt } = minted.value.json;
   const header = `# A worker of cluster ${document.cluster.name}. Its token lets anybody in until ${escapeControlChars(expiresAt)}: keep it to yourself.\n`;
-  const text = header + stringify(buildWorkerDocument(document, settings.value, { token }), { lineWidth: 0 });
+  const text = header + stringify(buildWorkerDocument(document, worker, { token }), { lineWidth: 0 });
   const checked = validateWorkerDocument(text, nowMs);
   if (!checked.ok) return checked;
   for (const warning of checked.value.warnings) context.io.err(`${formatFinding(warning)}\n`);

@@ -23,17 +23,10 @@ all:
   cluster:
     name: my-cluster
     endpoint: 192.0.2.100 # Nodes and kubectl use this address. Here it is the virtual IP below.
-    kubeletDirectory: /var/lib/kubelet # Most storage drivers expect this. You cannot change it later.
   install:
     disk: { type: nvme } # The system is installed on this disk. The selector must match exactly one.
   volumes: # This gives the cluster a default StorageClass. Each volume is a directory on one machine.
     path: /var/lib/volumes # This is on the system disk. To use a data disk, choose a path below its mountPoint.
-  firewall: # Only the machines of this file reach the cluster's own ports. NodePorts and hostPorts stay open.
-    # These addresses reach cctl's and kubectl's APIs, which need a certificate. If you narrow them, keep a way in
-    # that survives a new router, such as your VPN's range.
-    operators: [0.0.0.0/0, "::/0"]
-    # members: [192.0.2.0/24] # Add the machines' subnet if one of them has no fixed IP address.
-    # allow: [{ port: 443 }] # Add the ports of pods with hostNetwork.
   backup: # The control plane and the volumes are backed up every day, encrypted to the key of "cctl backup key".
     s3:
       endpoint: https://s3.example.net
@@ -41,23 +34,21 @@ all:
       accessKeyId: my-key-id
       secretAccessKeyFrom: { file: /etc/corium/secrets/s3 } # Save the secret key as secrets/s3 next to this file.
     # volumes: { path: /srv/backups } # Without a bucket, copy the volumes to a directory on a second disk.
+  # Only the machines of this file reach the cluster's own ports. NodePorts and hostPorts stay open.
+  # firewall:
+  #   members: [192.0.2.0/24] # Without a mesh, add the machines' subnet if one of them has no fixed IP address.
+  #   allow: [{ port: 443 }] # Add the ports of pods with hostNetwork.
 
 # Fields for the roles controller and controller+worker. They override those above.
 controllers:
   ha: # One controller can do without this block and cluster.endpoint. To add them later, apply with --grow.
-    enabled: true
     virtualIP: 192.0.2.100/24 # Choose an unused address in the controllers' subnet.
     # unicastPeers: auto # Use this if the network drops multicast.
-  kubernetes:
-    encryptSecrets: true # This protects a copy of the datastore. Only install.encrypt protects a stolen disk.
-    audit: true # The journal records who changes an object or reads a Secret.
-    podSecurity: # Pods cannot be privileged or use the host, except in kube-system and in the namespaces listed here.
-      level: baseline
-      exemptNamespaces: []
+  # Pods cannot be privileged or use the host, except in kube-system and in the namespaces that you list here.
+  # kubernetes: { podSecurity: { exemptNamespaces: [traefik] } }
   node:
     kubelet: # Remove this for the role controller, which runs no pods.
       reserved: { memory: 1Gi } # Pods cannot use this memory, which the system and the control plane need.
-      seccompDefault: true # Containers cannot make dangerous system calls.
       podPidsLimit: 4096 # This limits the processes and threads of each pod.
 
 # Fields for the role worker.
@@ -66,7 +57,6 @@ workers:
     labels: { pool: general }
     kubelet:
       reserved: { memory: 512Mi }
-      seccompDefault: true
       podPidsLimit: 4096
 
 # Uncomment this to run Kubernetes over a WireGuard mesh. You cannot add it to a running cluster.

@@ -5,6 +5,7 @@ import { buildClusterFileText, fakeMeshPublicKey } from "../../test/support/clus
 import { parseClusterFile } from "../../config/cluster/load.ts";
 import { fakeHost, type FakeHost } from "../../test/support/fake-host.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
+import { parseDocument } from "../../config/load.ts";
 
 const stdin = buildClusterFileText(4);
 const RENDER = ["cluster", "render", "-f", "-", "--out", "/out"];
@@ -35,9 +36,9 @@ test("the firewall of cluster init admits operators from any subnet, and only it
   const host = fakeHost();
   const { out } = await runCctl(host, ["cluster", "init", "--output-file", "-"]);
   expect((await runCctl(host, RENDER, { stdin: out })).status).toBe(0);
-  expect(parse((await read(host, "/out/worker-1.yaml")) ?? "").firewall).toEqual({
+  expect(parseDocument((await read(host, "/out/worker-1.yaml")) ?? "", { nowMs: 0 }).document?.firewall).toEqual({
     operators: ["0.0.0.0/0", "::/0"],
-    members: ["192.0.2.11", "192.0.2.12", "192.0.2.13", "192.0.2.21"],
+    members: ["192.0.2.11/32", "192.0.2.12/32", "192.0.2.13/32", "192.0.2.21/32"],
   });
 });
 

@@ -15,6 +15,7 @@ import { checkDocumentOffline } from "../../offline/check-document.ts";
 export interface WorkerSettings {
   readonly name?: string;
   readonly labels: Readonly<Record<string, string>>;
+  readonly kubeletDirectory?: string | undefined;
   /** The disk that the operator named. It is validated as part of the document. */
   readonly installDisk?: string | Readonly<Record<string, string>>;
 }
@@ -34,7 +35,7 @@ export function buildWorkerDocument(controller: Document, settings: WorkerSettin
   // The YAML writer omits undefined values.
   return {
     role: "worker",
-    cluster: { name: cluster.name, endpoint: cluster.endpoint, kubeletDirectory: cluster.kubeletDirectory },
+    cluster: { name: cluster.name, endpoint: cluster.endpoint, kubeletDirectory: settings.kubeletDirectory },
     network: ranges.length === 0 ? undefined : Object.fromEntries(ranges.map((key) => [key, network[key]])),
     node: Object.values(node).every((value) => value === undefined) ? undefined : node,
     install: installDisk === undefined ? generalizeInstall(controller) : { disk: installDisk },

@@ -25,6 +25,7 @@ import { findChangedSecretWarnings } from "../output/plan.ts";
 import { canRunPods, listNotInForce } from "./health.ts";
 import { fillHiddenValues } from "./hidden-values.ts";
 import { type RenderedDocument, type SeenMachine, findRunningMesh, renderClusterDocuments } from "./render.ts";
+import { migrateOldDefaults } from "../../config/old-defaults.ts";
 
 export interface MachineComparison {
   readonly label: string;
@@ -107,8 +108,9 @@ async function readRunningDocument(
   const { text, assumed, removed } = isAdmin
     ? { text: reported, assumed: [], removed: [] }
     : fillHiddenValues(reported, machine.settings);
-  const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
-  const current = document?.role === undefined ? undefined : { text, document, etag };
+  const inherited = config.value.json.inherited ?? migrateOldDefaults(text);
+  const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited });
+  const current = document?.role === undefined ? undefined : { text, document, etag, inherited };
   result.differences.push(...removed);
   if (!isAdmin) result.notCompared.push(...(current ? assumed : ["the whole document"]));
   else if (!current) result.error = appError("document", "failed to parse its document; this client may be too old");

@@ -18,6 +18,9 @@ import type { ClusterMember, NodeSnapshot } from "../engine/model.ts";
 import type { MachineRecord } from "../store/cluster-record.ts";
 import type { OpenRecord } from "../store/open-cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
+import type { InheritedSettings } from "../../config/inherited.ts";
+import { kubeletDirectoryOf } from "../../config/kubernetes/kubelet-directory.ts";
+import { hasOldDefaults, migrateOldJoinToken } from "../../config/old-defaults.ts";
 
 interface Site {
   readonly cluster: ClusterFile;
@@ -45,6 +48,8 @@ interface RenderFacts {
   readonly skipped: readonly { readonly name: string; readonly address: string | undefined }[];
   /** The members that are skipped or are not in the file. Undefined if no controller could list the members. */
   readonly absent: readonly Pick<ClusterMember, "isController">[] | undefined;
+  /** The inherited settings of the backup from which the cluster is restored. */
+  readonly restored?: InheritedSettings | undefined;
   readonly leaving: readonly Pick<MachineRecord, "host" | "meshAddress" | "meshPublicKey">[];
 }
 
@@ -57,6 +62,7 @@ export function renderClusterDocuments<M extends SeenMachine>(
   const addresses = assignMeshAddresses(cluster, listKnownMeshAddresses(site, machines, absent));
   if (!addresses.ok) return addresses;
   const facts = new Map<string, MachineFacts>();
+  const ofCluster = predictTokenSettings(machines) ?? others.restored;
   for (const [index, one] of machines.entries()) {
     const { machine, status, current } = one;
     const host = findLanHost(site, machine.name, machine.address ?? status.keptAddress?.lease ?? one.pin.address);
@@ -67,6 +73,7 @@ export function renderClusterDocuments<M extends SeenMachine>(
       meshAddress: addresses.value.get(machine.name),
       meshPublicKey: meshKeys[index],
       currentDocument: isUsable ? current?.text : undefined,
+      inherited: status.bootstrapped ? current?.inherited : ofCluster,
     });
   }
   // A skipped machine gets no key here, because the recorded one may be old. Its peers keep the entry that they have.
@@ -83,11 +90,22 @@ export function renderClusterDocuments<M extends SeenMachine>(
   const texts = new Map(rendered.value.map(({ machine, text }) => [machine.name, text]));
   return collectResults(
     machines.map((one) => {
-      const first = parseRendered(one, texts.get(one.machine.name) ?? "");
-      const kept = first.ok && absent?.length !== 0 ? keepAbsentPeers(site, one, first.value, others) : first;
-      return kept.ok ? ok({ ...one, ...kept.value, facts: facts.get(one.machine.name) ?? {} }) : kept;
+      const known = { ...one, facts: facts.get(one.machine.name) ?? {} };
+      const first = parseRendered(known, texts.get(one.machine.name) ?? "");
+      const kept = first.ok && absent?.length !== 0 ? keepAbsentPeers(site, known, first.value, others) : first;
+      return kept.ok ? ok({ ...known, ...kept.value }) : kept;
     }),
   );
+}
+
+/** Returns the inherited settings that a new machine will get with its join token. */
+function predictTokenSettings(machines: readonly SeenMachine[]): InheritedSettings | undefined {
+  const controller = machines.find(({ status }) => status.bootstrapped && status.role !== "worker");
+  if (controller?.current === undefined) return undefined;
+  const { document, inherited } = controller.current;
+  return hasOldDefaults(controller.status.os.booted.version)
+    ? migrateOldJoinToken(kubeletDirectoryOf(document))
+    : inherited;
 }
 
 /** The machines cannot reach each other at their tunnel addresses. */
@@ -98,9 +116,10 @@ const findLanHost = ({ cluster, record }: Site, name: string, address: string | 
 
 type ParsedText = Omit<RenderedDocument, "facts">;
 
-function parseRendered({ machine, current }: SeenMachine, text: string): Result<ParsedText, AppError> {
-  if (current?.text === text) return ok({ text, document: current.document });
-  const { document, findings } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+type KnownMachine = SeenMachine & Pick<RenderedDocument, "facts">;
+
+function parseRendered({ machine, facts: { inherited } }: KnownMachine, text: string): Result<ParsedText, AppError> {
+  const { document, findings } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited });
   if (document !== undefined) return ok({ text, document });
   return fail("document", `the document for ${machine.name} is invalid`, {
     details: findings.flatMap((finding) => formatFinding(finding).split("\n")),
@@ -151,7 +170,7 @@ export const findRunningMesh = ({ mesh }: Site["cluster"], { status, current }: 
  */
 function keepAbsentPeers(
   { cluster, record }: Site,
-  one: SeenMachine,
+  one: KnownMachine,
   rendered: ParsedText,
   { absent, leaving, skipped }: RenderFacts,
 ): Result<ParsedText, AppError> {

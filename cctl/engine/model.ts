@@ -9,6 +9,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { Operation } from "../../api/records.ts";
 import type { NodeClient } from "../client/client.ts";
+import type { InheritedSettings } from "../../config/inherited.ts";
 
 /** How long a rolling change may take before every node rolls it back. */
 export const DEFAULT_ROLLOUT_TIME_LIMIT = "30m";
@@ -32,7 +33,12 @@ export interface LiveNode extends RunNode {
 
 export interface NodeSnapshot extends LiveNode {
   /** The document that the node has, if it has one with a role. */
-  readonly current?: { readonly text: string; readonly document: Document; readonly etag: string };
+  readonly current?: {
+    readonly text: string;
+    readonly document: Document;
+    readonly etag: string;
+    readonly inherited?: InheritedSettings;
+  };
   /** The change that awaits confirmation on this node. */
   readonly pending?: Operation;
   /** The operation that is under way on this node. */

@@ -10,6 +10,7 @@ import type { NodeClient } from "../client/client.ts";
 import { isAwaitingDocument } from "../output/status.ts";
 import { listOperations } from "../shell/follow.ts";
 import { type Known, type NodeSnapshot, type RunNode, runsControlPlane, type LiveNode } from "./model.ts";
+import { migrateOldDefaults } from "../../config/old-defaults.ts";
 
 export async function readLiveNode(client: NodeClient): Promise<Known<LiveNode>> {
   const response = await client.get("/v1/node");
@@ -29,13 +30,14 @@ export async function inspectNode(client: NodeClient, label = client.label): Pro
   const config = await client.get("/v1/config");
   if (!config.ok) return config.error.code === "unconfigured" ? ok(node) : config;
   const { document: text, etag } = config.value.json;
-  const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+  const inherited = config.value.json.inherited ?? migrateOldDefaults(text);
+  const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited });
   if (document === undefined && status.bootstrapped) {
     return fail("document", "failed to parse the node's document", {
       hint: "this command requires the admin role and a client at least as new as the node",
     });
   }
-  return ok(document?.role === undefined ? node : { ...node, current: { text, document, etag } });
+  return ok(document?.role === undefined ? node : { ...node, current: { text, document, etag, inherited } });
 }
 
 /**

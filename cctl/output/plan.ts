@@ -17,9 +17,20 @@ export const findLastingWarnings = ({ warnings }: ApplyAnswer): readonly Finding
 const warningLines = (warnings: readonly Finding[]): readonly string[] =>
   warnings.flatMap((warning) => formatFinding(warning).split("\n")).map((line) => `  ${escapeControlChars(line)}`);
 
+export const formatInheritedSettings = (inherited: readonly string[] = []): readonly string[] =>
+  inherited.length === 0
+    ? []
+    : [
+        "this cluster keeps these defaults of an earlier release until the file names a value:",
+        ...inherited.map((line) => `  ${escapeControlChars(line)}`),
+      ];
+
 export function formatApplyPlan(answer: ApplyAnswer, label: string, paint: Colorizer): string {
+  const inherited = formatInheritedSettings(answer.inherited).map((line) => `  ${line}`);
   if (answer.status === "unchanged" && answer.kubernetesNode === undefined)
-    return [`${label}: unchanged, nothing to do`, ...warningLines(findLastingWarnings(answer)), ""].join("\n");
+    return [`${label}: unchanged, nothing to do`, ...warningLines(findLastingWarnings(answer)), ...inherited, ""].join(
+      "\n",
+    );
   const lines = [`plan for ${label}`];
   for (const field of answer.fields) lines.push(fieldLine(field, paint));
   for (const file of answer.files) {
@@ -35,7 +46,7 @@ export function formatApplyPlan(answer: ApplyAnswer, label: string, paint: Color
   if (firstBoot !== undefined) lines.push(...formatFirstBootPlan(firstBoot, paint).map((line) => `  ${line}`));
   const missing = answer.missingSecrets ?? [];
   if (missing.length > 0) lines.push(`  secrets not on the node yet: ${escapeControlChars(missing.join(", "))}`);
-  lines.push(...warningLines(answer.warnings));
+  lines.push(...warningLines(answer.warnings), ...inherited);
   return `${lines.join("\n")}\n`;
 }
 

@@ -49,7 +49,7 @@ export const upgradeCommands: readonly CctlCommand[] = [
     operands: "[ADDR…] [FILE|DIR|URL]",
     summary: "Upgrade nodes to a bundle, a directory's newest release or the staged one",
     advice: ["With a release directory or its URL, the nodes go through every release that is needed."],
-    example: "cctl upgrade c1 c2 c3 w1 corium-0.2.2-amd64.raucb",
+    example: "cctl upgrade c1 c2 c3 w1 corium-0.3.0-amd64.raucb",
     flags: [
       clusterFileFlag,
       ...TRIAL_FLAGS,

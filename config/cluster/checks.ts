@@ -8,7 +8,7 @@ import { clusterFileMessages } from "../messages/cluster-file.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { API_SERVER_FIELDS } from "../kubernetes/patch-arguments.ts";
 import { type DocumentFieldPath, getValueAtPath } from "../path.ts";
-import { K0S_DEFAULT_VRRP_ROUTER_ID } from "../schema/service.ts";
+import { isHaEnabled, K0S_DEFAULT_VRRP_ROUTER_ID } from "../schema/service.ts";
 import type { DocumentProblem } from "../yaml/yaml.ts";
 import { hasAutoUnicastPeers } from "./generate.ts";
 import { checkLinkMacAddresses } from "./link-macs.ts";
@@ -97,8 +97,7 @@ function checkRoles(machines: readonly MachineEntry[]): readonly DocumentProblem
   const count = controllers.length;
   // With ha, the document's own rules report a missing endpoint.
   const isEndpointMissing = controllers.every(
-    ({ fields }) =>
-      getTree(fields, "cluster", "endpoint") === undefined && getTreeValue(fields, "ha", "enabled") !== true,
+    ({ fields }) => getTree(fields, "cluster", "endpoint") === undefined && !isHaEnabled(getTreeValue(fields, "ha")),
   );
   return [
     ...(count % 2 === 0 ? [at(["machines"], clusterFileMessages.evenControllers(count))] : []),

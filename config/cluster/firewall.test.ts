@@ -43,10 +43,13 @@ test.each(["address: w1.example.net", "address: 127.0.0.1:7001", 'mac: "52:54:00
   },
 );
 
-test("a machine can opt out of the firewall, and is still a member", () => {
-  const members = renderMembers(`{${OPERATORS}}`, "address: 192.0.2.21, document: {firewall: null}");
-  expect(members).toEqual(["192.0.2.11/32 192.0.2.21/32", undefined]);
-});
+test.each(["{enabled: false}", "null"])(
+  "a machine can opt out of the firewall with %s, and is still a member",
+  (off) => {
+    const members = renderMembers(`{${OPERATORS}}`, `address: 192.0.2.21, document: {firewall: ${off}}`);
+    expect(members).toEqual(["192.0.2.11/32 192.0.2.21/32", undefined]);
+  },
+);
 
 test("a mistake is reported once, at its place in the file", () => {
   expect(renderMembers(`{${OPERATORS}, members: [lan]}`, "address: 192.0.2.21")).toBe("all.firewall.members[0]");
@@ -57,4 +60,45 @@ test("the subnet for Kubernetes is a member only if the machine's address in it 
     renderMembers(`{${OPERATORS}}`, `address: 192.0.2.21, document: {node: {addresses: [${subnet}]}}`)[0];
   expect(membersWith("10.2.0.0/24")).toBe("10.2.0.0/24 192.0.2.11/32 192.0.2.21/32");
   expect(membersWith("192.0.2.0/24")).toBe("192.0.2.11/32 192.0.2.21/32");
+});
+
+const machine = (name: string, place: string): string =>
+  `{name: ${name}, role: ${name.startsWith("c") ? "controller" : "worker"}, ${place}}`;
+const [C1, C2] = [machine("c1", "address: 192.0.2.11"), machine("c2", "address: 192.0.2.12")];
+const [FIXED, LEASED] = [machine("w1", "address: 192.0.2.21"), machine("w1", 'mac: "52:54:00:00:00:21"')];
+const DUAL_STACK = "{enabled: true, IPv6podCIDR: 'fd00::/108', IPv6serviceCIDR: 'fd01::/108'}";
+
+function listFirewalled(head: string, machines: readonly string[], facts: MachineFacts = {}): readonly string[] {
+  const { cluster, findings } = parseClusterFile(`${head}\nmachines: [${machines.join()}]`, { nowMs: 0 });
+  if (cluster === undefined) throw new Error(JSON.stringify(findings));
+  const known = new Map([
+    ["c1", facts],
+    ["w1", { host: "192.0.2.21", inherited: facts.inherited }],
+  ]);
+  const rendered = renderMachineDocuments(cluster, { founder: "c1", machines: known });
+  if (!rendered.ok) throw new Error(formatError(rendered.error));
+  return rendered.value.flatMap(({ machine: { name }, text }) =>
+    parseDocument(text, { nowMs: 0, inherited: facts.inherited }).document?.firewall ? name : [],
+  );
+}
+
+test.each([
+  ["one machine", "", [machine("c1", 'mac: "52:54:00:00:00:11"')], ["c1"]],
+  ["fixed addresses", "", [C1, FIXED], ["c1", "w1"]],
+  ["a mesh", "mesh: {network: 10.9.0.0/24}", [C1, LEASED], ["c1", "w1"]],
+  ["a virtual IP", "all: {cluster: {endpoint: api.lan}, ha: {virtualIP: 192.0.2.9/24}}", [C1, C2], ["c1", "c2"]],
+  ["a leased address", "", [C1, LEASED], []],
+  ["a load balancer", "all: {cluster: {endpoint: 192.0.2.9}}", [C1, C2], []],
+  ["dual stack", `controllers: {k0s: {patch: {spec: {network: {dualStack: ${DUAL_STACK}}}}}}`, [C1, FIXED], []],
+])("a file with %s and no block gets a firewall only if it cuts off no member", (_, head, machines, expected) => {
+  expect(listFirewalled(head, machines)).toEqual(expected);
+});
+
+test("the default firewall stays on when the file gains a machine with a leased address", () => {
+  const currentDocument = "role: controller\nfirewall: {members: [192.0.2.11]}";
+  expect(listFirewalled("", [C1, LEASED], { currentDocument })).toEqual(["c1", "w1"]);
+});
+
+test("a cluster that has inherited no firewall gets none", () => {
+  expect(listFirewalled("", [C1, FIXED], { inherited: { firewall: { enabled: false } } })).toEqual([]);
 });

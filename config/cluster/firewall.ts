@@ -1,12 +1,41 @@
 /** Works out `firewall.members` for the machines of a cluster file. */
 import { isInAnyRange, isLoopback, normalizeIp, parseIp } from "../values/ip.ts";
 import { listNodeAddressRanges } from "../kubernetes/node-addresses.ts";
-import { type ClusterMachine, type MachineEntry, listLinkAddresses } from "./model.ts";
-import { getTree, getTreeItems, getTreeValue, type MapTree, toTree, withTree } from "./tree.ts";
+import {
+  type ClusterFile,
+  type ClusterMachine,
+  type MachineEntry,
+  getMachineEndpoint,
+  isControllerMachine,
+  listLinkAddresses,
+} from "./model.ts";
+import { EMPTY_MAP, getTree, getTreeItems, getTreeValue, type MapTree, toTree, withTree } from "./tree.ts";
+import { getValueAtPath } from "../path.ts";
 
 const MEMBERS = ["firewall", "members"];
 
-export const hasFirewall = ({ fields }: MachineEntry): boolean => getTree(fields, "firewall") !== undefined;
+export const hasFirewall = ({ fields }: { readonly fields: MapTree | undefined }): boolean =>
+  getTree(fields, "firewall") !== undefined && getTreeValue(fields, "firewall", "enabled") !== false;
+
+/** Returns true if the file tells from where all machines connect, so that a firewall cannot cut one off. */
+export function areMembersKnown({ mesh, machines }: ClusterFile): boolean {
+  const controllers = machines.filter(isControllerMachine);
+  if (machines.length === 1 || controllers[0] === undefined) return true;
+  const { cluster, ha, k0s } = controllers[0].settings;
+  const sources = machines.map((machine) => listMachineSourceAddresses(machine, getMachineEndpoint(machine)?.host));
+  // Any other endpoint of several controllers is a load balancer, which connects from addresses of its own.
+  const ownRanges = [...sources.flat(), ...(mesh === undefined ? [] : [mesh.network])];
+  if (controllers.length > 1 && !ha.enabled && !isInAnyRange(ownRanges, cluster.endpoint ?? "")) return false;
+  const isDualStack = getValueAtPath(k0s.patch, ["spec", "network", "dualStack", "enabled"]) === true;
+  const isKnown = (own: readonly string[]) => (isDualStack ? own.some((each) => each.includes(":")) : own.length > 0);
+  return mesh !== undefined || sources.every(isKnown);
+}
+
+/** A single node needs no block, because it has no members and turns its firewall on by itself. */
+export const withDefaultFirewall = <M extends MachineEntry>(machine: M): M =>
+  machine.role === "single" || machine.fields.entries.has("firewall")
+    ? machine
+    : { ...machine, fields: withTree(machine.fields, ["firewall"], EMPTY_MAP) };
 
 export const hasOwnFirewallMembers = ({ fields }: MachineEntry): boolean =>
   getTreeItems(getTree(fields, ...MEMBERS)).length > 0;
@@ -37,6 +66,7 @@ const listLeasedRanges = ({ settings }: ClusterMachine, known: readonly string[]
 /** Adds the addresses that the file's own `members` do not cover. An invalid block is left for validation to report. */
 export function withFirewallMembers(document: MapTree, addresses: readonly string[]): MapTree {
   const [block, written] = [getTree(document, "firewall"), getTree(document, ...MEMBERS)];
+  if (getTreeValue(block, "enabled") === false) return document;
   if (block?.kind !== "map" || (written !== undefined && written.kind !== "list")) return document;
   const ranges = getTreeItems(written).map((item) => String(getTreeValue(item)));
   const added = [...new Set(addresses)].filter(

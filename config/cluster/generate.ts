@@ -7,6 +7,7 @@ import { withFirewallMembers } from "./firewall.ts";
 import { findMeshAddress, findMeshInterface } from "./mesh.ts";
 import type { ClusterMesh, MachineEntry } from "./model.ts";
 import { EMPTY_MAP, getTree, getTreeItems, getTreeValue, toTree, withTree, type MapTree, type Tree } from "./tree.ts";
+import { isHaEnabled } from "../schema/service.ts";
 
 /** The names of the files in the node's secrets directory that cctl provides. */
 export const JOIN_TOKEN_SECRET = "join-token";
@@ -50,7 +51,7 @@ export function completeDocument(machine: MachineEntry, values: GeneratedValues)
     toTree(name, ["machines", index, "name"]),
   );
   document = withTree(document, ["join"], chooseJoin(machine, values));
-  if (getTreeValue(fields, "ha", "enabled") === true) document = withVrrpPassword(document, values.current);
+  if (isHaEnabled(getTreeValue(fields, "ha"))) document = withVrrpPassword(document, values.current);
   if (hasAutoUnicastPeers(machine)) {
     const { origin } = getTree(fields, "ha", "unicastPeers") ?? {};
     document = withTree(document, ["ha", "unicastPeers"], toTree(values.unicastPeers, origin));

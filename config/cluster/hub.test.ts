@@ -31,6 +31,7 @@ test("a machine gets a tunnel that routes only the operators, and no new restric
   expect(renderController({})).toEqual({
     role: "controller",
     node: { name: "c1" },
+    firewall: { members: ["192.168.1.11", "192.168.1.12"] },
     wireguard: [{ name: "hub0", address: "10.200.7.11/32", generateKey: true, peers }],
   });
 });

@@ -46,12 +46,12 @@ describe("findings", () => {
     ["a name in a block", `workers: { node: { name: x } }\n${PAIR}`, ["1 conflict workers.node.name"]],
     [
       "two kubelet directories",
-      `controllers: { cluster: { kubeletDirectory: /var/lib/kubelet } }\n${PAIR}`,
+      `controllers: { cluster: { kubeletDirectory: /var/lib/k0s/kubelet } }\n${PAIR}`,
       ["1 conflict controllers.cluster.kubeletDirectory"],
     ],
     [
       "the default kubelet directory, written out",
-      `workers: { cluster: { kubeletDirectory: /var/lib/k0s/kubelet } }\n${PAIR}`,
+      `workers: { cluster: { kubeletDirectory: /var/lib/kubelet } }\n${PAIR}`,
       [],
     ],
     ["two cluster names", `workers: { cluster: { name: x } }\n${PAIR}`, ["1 conflict workers.cluster.name"]],

@@ -32,7 +32,7 @@ interface MergePlace {
   readonly report: (problem: DocumentProblem) => void;
 }
 
-/** Merges `overlay` into `base`. `report` receives the keys of `overlay` that are ignored because they have no value. */
+/** Merges `overlay` into `base`. A null removes a field, except that it stays to turn the firewall off. `report` receives the keys of `overlay` that are ignored because they have no value. */
 export const mergeBlocks = (base: MapTree, overlay: MapTree, report: MergePlace["report"] = () => {}): MapTree =>
   mergeMaps(base, overlay, { schema: documentSchema, pattern: "", report });
 
@@ -59,7 +59,8 @@ function mergeMaps(base: MapTree, overlay: MapTree, { schema, pattern, report }:
         ...yamlErrorMessages.valueless(name, getFieldMeta(field).valueless ?? "told"),
         path: value.origin ?? [],
       });
-    } else entries.delete(key);
+    } else if (pattern === "" && key === "firewall") entries.set(key, value);
+    else entries.delete(key);
   }
   // A missing field is reported at the first block that has the map, which is once for all machines.
   return { kind: "map", entries, origin: base.origin ?? overlay.origin };

@@ -10,13 +10,20 @@ import { clusterFileMessages } from "../messages/cluster-file.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { documentSchema } from "../schema/root.ts";
 import { decodeYamlDocument } from "../yaml/yaml.ts";
-import { hasFirewall, hasOwnFirewallMembers, listMachineSourceAddresses } from "./firewall.ts";
+import {
+  areMembersKnown,
+  hasFirewall,
+  hasOwnFirewallMembers,
+  listMachineSourceAddresses,
+  withDefaultFirewall,
+} from "./firewall.ts";
 import { completeDocument, hasAutoUnicastPeers } from "./generate.ts";
 import { assignMeshAddresses, findMeshAddress, findMeshInterface } from "./mesh.ts";
 import { getMachineEndpoint, isControllerMachine } from "./model.ts";
 import type { ClusterFile, ClusterMachine, ClusterMesh, MachineEntry } from "./model.ts";
 import { getTree, getTreeValue, type MapTree, readTree, toTree, type Tree } from "./tree.ts";
 import { formatWrittenDocument, writeTree } from "./write.ts";
+import type { InheritedSettings } from "../inherited.ts";
 
 export { JOIN_TOKEN_SECRET, VRRP_SECRET } from "./generate.ts";
 
@@ -30,6 +37,7 @@ export interface MachineFacts {
   readonly hasJoin?: boolean | undefined;
   /** The unredacted document that the node has already. One without a role is ignored. */
   readonly currentDocument?: string | undefined;
+  readonly inherited?: InheritedSettings | undefined;
 }
 
 export interface ClusterFacts {
@@ -68,8 +76,10 @@ export function renderMachineDocuments(
   });
   const addresses = assignMeshAddresses(cluster, new Map(known));
   if (!addresses.ok) return addresses;
-  const hostOf = (machine: MachineEntry): string | undefined =>
-    facts.machines.get(machine.name)?.host ?? getMachineEndpoint(machine)?.host;
+  const hosts = new Map(
+    machines.map((one) => [one.name, facts.machines.get(one.name)?.host ?? getMachineEndpoint(one)?.host]),
+  );
+  const hostOf = ({ name }: MachineEntry): string | undefined => hosts.get(name);
   const byName = machines.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   const controllers = byName.filter(isControllerMachine);
   const peers = (mesh === undefined ? [] : byName).map((machine) => {
@@ -84,7 +94,17 @@ export function renderMachineDocuments(
   // If any node has a document, the cluster exists, and no new machine may create a second one.
   const isNewCluster = [...current.values()].every((document) => document === undefined);
   const founder = facts.founder ?? (isNewCluster ? chooseDefaultFounder(machines) : undefined);
-  const members = machines.some(hasFirewall) ? byName : [];
+  // A firewall that runs already stays on when the file gains a machine without a fixed address.
+  const runsDefaultFirewall = machines.some(
+    ({ name, fields }) => getTree(fields, "firewall") === undefined && hasFirewall({ fields: current.get(name) }),
+  );
+  const isFirewallDefault = runsDefaultFirewall || areMembersKnown(cluster);
+  const inheriting = new Set(
+    [...facts.machines].flatMap(([name, { inherited }]) => (inherited?.["firewall"] === undefined ? [] : name)),
+  );
+  const withDefaults = (machine: ClusterMachine): ClusterMachine =>
+    isFirewallDefault && !inheriting.has(machine.name) ? withDefaultFirewall(machine) : machine;
+  const members = machines.map(withDefaults).some(hasFirewall) ? byName : [];
   const sources = new Map(members.map((machine) => [machine, listMachineSourceAddresses(machine, hostOf(machine))]));
   const memberAddresses = [...sources.values()].flat();
   const unknown = machines.length > 1 ? members.filter((machine) => sources.get(machine)?.length === 0) : [];
@@ -93,7 +113,8 @@ export function renderMachineDocuments(
   const unaddressed = unknown.find((machine) => !mayOmit || hostOf(machine) !== undefined);
   const rendered: RenderedMachine[] = [];
   for (const machine of machines) {
-    const needsMembers = hasFirewall(machine) && !hasOwnFirewallMembers(machine);
+    // On a mesh, the default firewall admits the members by their overlay addresses.
+    const needsMembers = hasFirewall(mesh ? machine : withDefaults(machine)) && !hasOwnFirewallMembers(machine);
     if (unaddressed !== undefined && needsMembers) {
       const problem = clusterFileMessages.membersNeedIp(unaddressed.name);
       return failAtAddress("firewall-members", { machine, other: unaddressed, problem, file: cluster.file });
@@ -102,7 +123,7 @@ export function renderMachineDocuments(
     if (!unicastPeers.ok) return unicastPeers;
     const others = peers.filter(({ name }) => name !== machine.name);
     const meshAddress = addresses.value.get(machine.name);
-    const document = completeDocument(machine, {
+    const document = completeDocument(withDefaults(machine), {
       isFounder:
         machine.name === founder && isControllerMachine(machine) && facts.machines.get(founder)?.hasJoin !== true,
       current: current.get(machine.name),

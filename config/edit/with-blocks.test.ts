@@ -21,7 +21,7 @@ backup:
 describe("the kubernetes block", () => {
   const share = (source: string, node: string): unknown => {
     const merged = unwrap(mergeClusterWideBlocks(node, unwrap(extractClusterWideBlocks(source))));
-    return parseDocument(merged, { nowMs: 0 }).document?.kubernetes;
+    return parseDocument(merged, { nowMs: 0 }).written?.kubernetes ?? {};
   };
   const version = "v1.36.3+k0s.1";
   const pinned = `role: single\nkubernetes: { version: ${version}, audit: true }\n`;

@@ -8,7 +8,6 @@ const allowing = (entry: string): string => `{operators: [192.0.2.7], allow: [${
 
 test.each([
   ["", "firewall"],
-  ["{}", "firewall.operators"],
   ["{operators: []}", "firewall.operators"],
   ["{operators: [office]}", "firewall.operators[0]"],
   ["{operators: [192.0.2.7/24]}", "firewall.operators[0]"],

@@ -12,7 +12,7 @@ function hasNodePort(port: string | number | undefined): boolean {
 /** Refuses a `firewall` block that would block the operators or the rest of the cluster. */
 export function validateFirewallConfig(context: ValidationRuleContext): void {
   const { firewall, wireguard = [] } = context.draft;
-  if (firewall === undefined) return;
+  if (firewall === undefined || firewall.enabled === false) return;
   if (firewall.operators?.length === 0) context.report(["firewall", "operators"], firewallMessages.noOperators());
   for (const [index, source] of definedEntriesWithIndex(firewall.operators)) {
     if (MATCHES_NO_OTHER_HOST.test(source))

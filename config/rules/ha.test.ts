@@ -76,11 +76,15 @@ describe("ha", () =>
       "missing ha.authPass",
     ],
     [
-      "refuses other fields unless HA is enabled",
-      "role: controller\nha: {virtualIP: 192.0.2.9/24, virtualRouterID: 7, authPassFrom: {file: /a}}\n",
+      "refuses other fields if HA is turned off",
+      "role: controller\nha: {enabled: false, virtualIP: 192.0.2.9/24, virtualRouterID: 7, authPassFrom: {file: /a}}\n",
       "conflict ha.virtualIP",
       "conflict ha.virtualRouterID",
       "conflict ha.authPassFrom",
+    ],
+    [
+      "needs no enabled",
+      "role: controller\ncluster: {endpoint: 192.0.2.9}\nha: {virtualIP: 192.0.2.9/24, authPass: a}\n",
     ],
     ["accepts enabled: false on its own", "role: single\nha: {enabled: false}\n"],
     [

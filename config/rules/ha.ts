@@ -6,6 +6,7 @@ import {
   definedEntriesWithIndex,
   type ValidationRuleContext,
 } from "./rule.ts";
+import { isHaEnabled } from "../schema/service.ts";
 
 const FIELDS = ["virtualIP", "interface", "virtualRouterID", "unicastPeers", "authPass", "authPassFrom"];
 
@@ -15,14 +16,14 @@ export function validateHaConfig(context: ValidationRuleContext): void {
   if (ha === undefined) return;
   checkSecretSource(context, ["ha", "authPassFrom"], ha.authPassFrom);
   if (!context.isValidAt(["ha", "enabled"])) return;
-  if (ha.enabled !== true) {
+  if (!isHaEnabled(ha)) {
     for (const field of FIELDS.filter((name) => context.given(["ha", name]))) {
       context.report(["ha", field], crossFieldValidationMessages.notEnabled("ha", field));
     }
     return;
   }
   if (role === "single" || role === "worker")
-    context.report(["ha", "enabled"], crossFieldValidationMessages.haRole(role));
+    context.report(ha.enabled === true ? ["ha", "enabled"] : ["ha"], crossFieldValidationMessages.haRole(role));
   checkRequiredFields(context);
   checkNotNetworkOrBroadcast(context);
   checkEndpoint(context);

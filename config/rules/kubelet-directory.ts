@@ -1,5 +1,5 @@
 import { findInnermost } from "../../lib/core/paths.ts";
-import { DEFAULT_KUBELET_DIRECTORY, STANDARD_KUBELET_DIRECTORY } from "../kubernetes/kubelet-directory.ts";
+import { K0S_KUBELET_DIRECTORY, STANDARD_KUBELET_DIRECTORY } from "../kubernetes/kubelet-directory.ts";
 import { workloadStorageMessages } from "../messages/workload-storage.ts";
 import { listDocumentMountPoints } from "../storage/mount-points.ts";
 import type { ValidationRuleContext } from "./rule.ts";
@@ -11,7 +11,7 @@ export function checkKubeletDataEncrypted(context: ValidationRuleContext): void 
   const mounts = listDocumentMountPoints(context.draft);
   const findVolume = (point: string | undefined): string | undefined =>
     point && luks.find((entry) => entry?.mountPoint === point)?.name;
-  const bypassed = findVolume(findInnermost(DEFAULT_KUBELET_DIRECTORY, mounts));
+  const bypassed = findVolume(findInnermost(K0S_KUBELET_DIRECTORY, mounts));
   const mount = findInnermost(STANDARD_KUBELET_DIRECTORY, mounts);
   const isEncrypted = (mount === undefined ? install?.encrypt : findVolume(mount)) !== undefined;
   if (bypassed !== undefined && !isEncrypted)

@@ -21,7 +21,7 @@ describe("the settings of the API server", () => {
       "accepts a patch that disables another plugin",
       `${patch("{extraArgs: {disable-admission-plugins: Priority}}")}${BOTH}`,
     ],
-    ["requires a level", "role: single\nkubernetes: {podSecurity: {}}\n", "missing kubernetes.podSecurity.level"],
+    ["needs no level", "role: single\nkubernetes: {podSecurity: {exemptNamespaces: [a]}}\n"],
     [
       "refuses them on a worker",
       "role: worker\njoin: {tokenFrom: {file: /etc/corium/secrets/t}}\nkubernetes: {audit: true, encryptSecrets: false}\n",

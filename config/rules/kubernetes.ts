@@ -16,7 +16,8 @@ export function checkKubernetesVersion(context: ValidationRuleContext): void {
 export function checkApiServerFields(context: ValidationRuleContext): void {
   const { kubernetes, role, k0s } = context.draft;
   for (const field of API_SERVER_FIELDS) {
-    if (kubernetes?.[field] === undefined || kubernetes[field] === false) continue;
+    const isOff = field === "podSecurity" ? kubernetes?.podSecurity?.level === "privileged" : !kubernetes?.[field];
+    if (kubernetes?.[field] === undefined || isOff) continue;
     const [path, name] = [["kubernetes", field], `kubernetes.${field}`];
     const own = findOwnApiServerFile(k0s?.patch, field);
     const defeating = findDefeatingArgument(k0s?.patch, field);

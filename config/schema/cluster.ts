@@ -1,7 +1,7 @@
 import * as z from "zod";
 import { clearCidrHostBits, parseCidr } from "../values/ip.ts";
 import {
-  DEFAULT_KUBELET_DIRECTORY,
+  K0S_KUBELET_DIRECTORY,
   KUBELET_DIRECTORIES,
   STANDARD_KUBELET_DIRECTORY,
 } from "../kubernetes/kubelet-directory.ts";
@@ -55,10 +55,10 @@ export const clusterSchema = z
       .optional()
       .meta({
         class: "immutable",
-        normal: (directory?: string) => (directory === DEFAULT_KUBELET_DIRECTORY ? undefined : directory),
-        description: `Root directory of the kubelet. Most CSI drivers expect ${STANDARD_KUBELET_DIRECTORY}. Default: ${DEFAULT_KUBELET_DIRECTORY}.`,
+        normal: (directory?: string) => (directory === K0S_KUBELET_DIRECTORY ? undefined : directory),
+        description: `Root directory of the kubelet. Default: ${STANDARD_KUBELET_DIRECTORY}, which most CSI drivers expect.`,
         rule: "must be the same on all nodes of a cluster, including workers",
-        examples: [STANDARD_KUBELET_DIRECTORY],
+        examples: [K0S_KUBELET_DIRECTORY],
       }),
   })
   .meta({

@@ -73,7 +73,7 @@ export const createUnorderedListNormalizer =
   (list: readonly string[] = []): readonly string[] | undefined =>
     list.length === 0 ? undefined : [...new Set(list.map(normalize))].toSorted();
 
-/** A boolean for which false is the same as leaving it out. */
+/** A boolean that a parsed document has only if it is true. */
 export const switchSchema = z
   .boolean()
   .optional()

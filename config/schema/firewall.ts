@@ -61,13 +61,26 @@ const allowRule = z.strictObject({
 
 export const firewallSchema = z
   .strictObject({
-    operators: boundedListSchema(MAX_DOCUMENT_LIST_ENTRIES, sourceRange).meta({
-      class: "guarded",
-      normal: normalizeSources,
-      description: "Source addresses that may use cctl, kubectl and SSH, and read Corium's metrics.",
-      rule: `1 to ${MAX_DOCUMENT_LIST_ENTRIES} IP addresses or ranges`,
-      examples: [["198.51.100.0/24", "2001:db8::7"]],
-    }),
+    enabled: z
+      .boolean()
+      .optional()
+      .meta({
+        class: "guarded",
+        // A parsed document has the block only if the firewall is on.
+        normal: () => undefined,
+        description: "Whether the firewall is on. Default: true.",
+        examples: [false],
+      }),
+    operators: boundedListSchema(MAX_DOCUMENT_LIST_ENTRIES, sourceRange)
+      .default(["0.0.0.0/0", "::/0"])
+      .meta({
+        class: "guarded",
+        normal: normalizeSources,
+        description:
+          "Source addresses that may use cctl, kubectl and SSH, and read Corium's metrics. Unless their range is /0, they may also reach pods and Services.",
+        rule: `1 to ${MAX_DOCUMENT_LIST_ENTRIES} IP addresses or ranges`,
+        examples: [["198.51.100.0/24", "2001:db8::7"]],
+      }),
     members: boundedListSchema(MAX_MEMBERS, sourceRange)
       .optional()
       .meta({
@@ -92,7 +105,8 @@ export const firewallSchema = z
   .meta({
     valueless: "refused",
     acceptsNull: true,
+    normal: (block?: { enabled?: boolean }) => (block?.enabled === false ? undefined : block),
     description:
-      "The host firewall. With this block, the node accepts only the connections that its role needs and those that you allow.",
+      "The host firewall, with which the node accepts only the connections that its role needs and those that you allow. Without this block it is on if the cluster's members are known: with one machine, a mesh or fixed addresses. null turns it off.",
     examples: [{ operators: ["198.51.100.0/24"], members: ["192.0.2.0/24"], allow: [{ port: 443 }] }],
   });

@@ -87,8 +87,8 @@ export const kubeletSchema = z
       class: "safe",
       valueless: "refused",
       description:
-        "Give new containers the seccomp profile RuntimeDefault, unless they name another or are privileged. Default: false.",
-      examples: [true],
+        "Give new containers the seccomp profile RuntimeDefault, unless they name another or are privileged. Default: true.",
+      examples: [false],
     }),
     reserved: z
       .strictObject({

@@ -11,12 +11,15 @@ import {
 
 const podSecuritySchema = z
   .strictObject({
-    level: z.enum(["privileged", "baseline", "restricted"]).meta({
-      class: "safe",
-      description:
-        "The Pod Security Standard for namespaces that have no pod-security.kubernetes.io/enforce label. baseline refuses privileged pods, host paths, host ports and host namespaces.",
-      examples: ["baseline"],
-    }),
+    level: z
+      .enum(["privileged", "baseline", "restricted"])
+      .default("baseline")
+      .meta({
+        class: "safe",
+        description:
+          "The Pod Security Standard for namespaces that have no pod-security.kubernetes.io/enforce label. baseline refuses privileged pods, host paths, host ports and host namespaces. privileged allows any pod.",
+        examples: ["baseline"],
+      }),
     exemptNamespaces: boundedListSchema(MAX_DOCUMENT_LIST_ENTRIES, dnsLabelSchema)
       .optional()
       .meta({
@@ -30,9 +33,12 @@ const podSecuritySchema = z
   .optional()
   .meta({
     valueless: "refused",
-    description: "Limits what new pods may do. Running pods are not affected. Default: any pod is allowed.",
+    normal: (block?: { level?: string }) => (block?.level === "privileged" ? undefined : block),
+    assumed: { level: "privileged" },
+    description:
+      "Limits what new pods may do. Running pods are not affected. Default: the level baseline, unless k0s.patch configures admission.",
     rule: "controllers only; not allowed if k0s.patch sets admission-control-config-file",
-    examples: [{ level: "baseline", exemptNamespaces: ["traefik"] }],
+    examples: [{ exemptNamespaces: ["traefik"] }],
   });
 
 export const kubernetesSchema = z
@@ -56,21 +62,21 @@ export const kubernetesSchema = z
       class: "safe",
       valueless: "refused",
       description:
-        "Encrypt Secrets and k0s's Chart objects in the datastore. Only install.encrypt protects a stolen disk. Default: false.",
+        "Encrypt Secrets and k0s's Chart objects in the datastore. Only install.encrypt protects a stolen disk. Default: true, unless k0s.patch configures encryption.",
       rule: "controllers only; not allowed if k0s.patch sets encryption-provider-config",
-      examples: [true],
+      examples: [false],
     }),
     audit: switchSchema.meta({
       class: "safe",
       valueless: "refused",
       description:
-        "Record who changes an object or reads a Secret, without the content, in the journal of each controller. Default: false.",
+        "Record who changes an object or reads a Secret, without the content, in the journal of each controller. Default: true, unless k0s.patch configures an audit log.",
       rule: "controllers only; not allowed if k0s.patch sets audit-policy-file or audit-log-path",
-      examples: [true],
+      examples: [false],
     }),
     podSecurity: podSecuritySchema,
   })
   .meta({
     description: "The security settings of Kubernetes, and the version that the image must contain.",
-    examples: [{ encryptSecrets: true, audit: true, podSecurity: { level: "baseline" } }],
+    examples: [{ podSecurity: { level: "restricted" } }],
   });

@@ -11,6 +11,7 @@ import {
   integerRangeSchema,
 } from "./fields.ts";
 import { apiAllowFromSchema, apiListenSchema } from "./host.ts";
+import { getValueAtPath } from "../path.ts";
 
 const peerAddress = checkedStringSchema((value) => {
   const ip = parseIp(value);
@@ -21,6 +22,10 @@ const peerAddress = checkedStringSchema((value) => {
 /** The VRRP router ID that k0s uses if none is configured. */
 export const K0S_DEFAULT_VRRP_ROUTER_ID = 51;
 
+/** Takes an `ha` block as it is written. */
+export const isHaEnabled = (block: unknown): boolean =>
+  (getValueAtPath(block, ["enabled"]) ?? Object.values(block ?? {}).some((value) => value !== null)) === true;
+
 export const haSchema = z
   .strictObject({
     enabled: z
@@ -28,8 +33,9 @@ export const haSchema = z
       .default(false)
       .meta({
         class: "immutable",
-        description: "Whether the controllers share a virtual IP.",
-        rule: "not allowed for role single or worker; must be true to use the other ha fields",
+        normal: (_: unknown, document) => isHaEnabled(document["ha"]),
+        description: "Whether the controllers share a virtual IP. Default: true if any other ha field is set.",
+        rule: "not allowed for role single or worker; if false, the other ha fields must not be set",
         examples: [true],
       }),
     virtualIP: checkedStringSchema((value) => {
@@ -104,7 +110,6 @@ export const haSchema = z
     rule: "only for roles controller and controller+worker",
     examples: [
       {
-        enabled: true,
         virtualIP: "192.0.2.100/24",
         virtualRouterID: 120,
         authPassFrom: { file: "/etc/corium/secrets/vrrp" },

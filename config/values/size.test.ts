@@ -29,7 +29,11 @@ test.each([
   const { document } = parse(
     `node: {kubelet: {reserved: {memory: ${size}}, eviction: {memory: ${size}}}}\nlogs: {maxSize: ${size}}`,
   );
-  expect(document?.node.kubelet).toEqual({ reserved: { memory: normalized }, eviction: { memory: normalized } });
+  expect(document?.node.kubelet).toEqual({
+    reserved: { memory: normalized },
+    eviction: { memory: normalized },
+    seccompDefault: true,
+  });
   expect(document?.logs?.maxSize).toBe(normalized);
 });
 

@@ -4,7 +4,7 @@ import { loadNodeZlib } from "../../lib/core/builtin.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import type { CertificateId } from "../../lib/pki/model.ts";
 import { parseIp } from "./ip.ts";
-import { DEFAULT_KUBELET_DIRECTORY } from "../kubernetes/kubelet-directory.ts";
+import { K0S_KUBELET_DIRECTORY } from "../kubernetes/kubelet-directory.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { getValueAtPath } from "../path.ts";
@@ -19,8 +19,10 @@ export interface JoinToken {
   readonly server: string;
   /** The cluster CA in PEM. Absent if the token has no CA data. */
   readonly certificateAuthority?: string;
-  /** The cluster's kubelet directory. A token names it only if it is not the default. */
+  /** The cluster's kubelet directory. A token names it only if it is not k0s's own. */
   readonly kubeletDirectory: string;
+  /** The values that the cluster has instead of the defaults. Absent in the tokens of releases before 0.3. */
+  readonly inherited?: Readonly<Record<string, unknown>>;
   /** The operator certificates that were revoked on the controller when it created the token. */
   readonly revoked: readonly CertificateId[];
   /** The time of the cluster's last restore. Absent if there was none, and in the tokens of older releases. */
@@ -78,7 +80,9 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
   return { id, role, bearer, server, ...settings, ...(pem === undefined ? {} : { certificateAuthority: pem }) };
 }
 
-function readClusterSettings(kubeconfig: unknown): Pick<JoinToken, "kubeletDirectory" | "revoked" | "restoredAtMs"> {
+function readClusterSettings(
+  kubeconfig: unknown,
+): Pick<JoinToken, "kubeletDirectory" | "inherited" | "revoked" | "restoredAtMs"> {
   const own = listAt(kubeconfig, ["extensions"]).find(
     (item) => getValueAtPath(item, ["name"]) === JOIN_TOKEN_EXTENSION,
   );
@@ -90,8 +94,10 @@ function readClusterSettings(kubeconfig: unknown): Pick<JoinToken, "kubeletDirec
     return typeof issuer === "string" && typeof serial === "string" ? { issuer, serial } : [];
   });
   const restoredAtMs = getValueAtPath(own, ["extension", "restoredAtMs"]);
+  const inherited = getValueAtPath(own, ["extension", "inherited"]);
   return {
-    kubeletDirectory: typeof directory === "string" ? directory : DEFAULT_KUBELET_DIRECTORY,
+    ...(typeof inherited === "object" && inherited !== null && { inherited: { ...inherited } }),
+    kubeletDirectory: typeof directory === "string" ? directory : K0S_KUBELET_DIRECTORY,
     revoked,
     ...(typeof restoredAtMs === "number" && { restoredAtMs }),
   };

@@ -4,8 +4,6 @@
 # Provisioning starts immediately. Until it finishes, you can claim the machine with the code on its screen. To make the
 # machine wait for the claim, set api: {enabled: true}.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet # Storage drivers expect this directory. You cannot change it later.
 node:
   name: shop-7 # Without a name, the node is named after its machine ID.
 install:

@@ -5,8 +5,6 @@
 x-site: &site north
 corium:
   role: single
-  cluster:
-    kubeletDirectory: /var/lib/kubelet
   node:
     name: till-2 # This field replaces the hostname key of cloud-init.
     labels:

@@ -2,8 +2,6 @@
 # Save it as config.yaml in the top directory of the drive. You find serial numbers on the disk labels and in the output
 # of `cctl disk list`.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 install:
   # A selector must match exactly one disk. Giving the type as well guards against a typo in the serial number.
   disk: { type: nvme, serial: EXAMPLE0001 }

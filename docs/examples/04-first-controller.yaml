@@ -5,13 +5,11 @@ cluster:
   name: harbour
   endpoint: 192.0.2.100 # Nodes and kubectl use this address, which stays reachable when a controller fails.
   subjectAltNames: [api.harbour.example.net] # Clients use these names. Adding one later restarts k0s.
-  kubeletDirectory: /var/lib/kubelet
 node:
   name: harbour-1
 install:
   disk: { type: nvme } # A machine that runs from the ISO installs to the one disk that matches, if it is blank.
 ha:
-  enabled: true
   virtualIP: 192.0.2.100/24 # The address must be in the subnet of the interface and not assigned to any machine.
   interface: eno1 # If there are several interfaces, choose the one that reaches the other controllers.
   virtualRouterID: 120 # Another VRRP router with the same ID on this network would compete for the address.

@@ -6,13 +6,11 @@ cluster:
   name: harbour
   endpoint: 192.0.2.100
   subjectAltNames: [api.harbour.example.net]
-  kubeletDirectory: /var/lib/kubelet
 node:
   name: harbour-2
 install:
   disk: { type: nvme } # A machine that runs from the ISO installs to the one disk that matches, if it is blank.
 ha:
-  enabled: true
   virtualIP: 192.0.2.100/24
   interface: eno1
   virtualRouterID: 120

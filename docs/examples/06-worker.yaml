@@ -3,7 +3,6 @@ role: worker
 cluster:
   name: harbour
   endpoint: 192.0.2.100 # The node warns if the token points to a different endpoint.
-  kubeletDirectory: /var/lib/kubelet
 node:
   name: press-3
   labels:

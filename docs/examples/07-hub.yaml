@@ -3,7 +3,6 @@
 role: single
 cluster:
   name: office
-  kubeletDirectory: /var/lib/kubelet
 node:
   name: hub
 install:

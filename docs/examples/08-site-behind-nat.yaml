@@ -3,7 +3,6 @@
 all:
   cluster:
     name: vessel-7
-    kubeletDirectory: /var/lib/kubelet
   install:
     disk: { type: nvme } # A machine that runs from the ISO installs to the one disk that matches, if it is blank.
 hub:

@@ -2,8 +2,6 @@
 # The Namespace below is not a CNI: replace it with your CNI's manifests, as ../guides/cni-handover.md shows for Cilium.
 # Without GitOps, use 24-cilium.
 role: controller
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 network:
   podCIDR: 172.20.0.0/16 # This site already uses 10.x. You cannot change the cluster ranges later.
   serviceCIDR: 172.21.0.0/16
@@ -21,3 +19,4 @@ manifests:
           kind: Namespace
           metadata:
             name: site-cni
+            labels: { pod-security.kubernetes.io/enforce: privileged } # A CNI needs the host.

@@ -2,7 +2,6 @@
 role: single
 cluster:
   name: vault-site
-  kubeletDirectory: /var/lib/kubelet
 node:
   name: vault-1
 addons:

@@ -1,8 +1,6 @@
 # This document selects several data disks by their properties, such as WWN, model and size.
 # The kernel assigns names like /dev/sdb in the order of discovery, so they can change when you add a disk.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 disks:
   - name: scratch
     device: { wwn: "0x5000c500a0b1c2d3" } # Without quotes, this value would be a number.

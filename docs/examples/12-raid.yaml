@@ -1,7 +1,5 @@
 # This document puts the Kubernetes data on a mirror with a spare, so the node survives a disk failure unattended.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 raid:
   - name: k0s
     level: 1

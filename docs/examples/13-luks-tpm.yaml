@@ -2,8 +2,6 @@
 # The encryption protects a stolen disk but not a stolen machine, because anyone who takes the whole machine can boot
 # it.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 raid:
   - name: data
     level: 1

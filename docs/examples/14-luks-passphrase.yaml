@@ -1,8 +1,6 @@
 # This document unlocks an encrypted volume with a passphrase from a file, for a machine without a TPM.
 # The file is on the system disk, so this protects a data disk that is sent for repair, but not a stolen machine.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 luks:
   - name: vault
     device: { serial: EXAMPLE0004 }

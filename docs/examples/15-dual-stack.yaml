@@ -1,7 +1,5 @@
 # This document gives pods IPv4 and IPv6 addresses through k0s.patch, because Corium has no dual-stack fields.
 role: controller
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 network:
   podCIDR: 10.244.0.0/16 # This range stays IPv4. An IPv6-only cluster is refused.
   serviceCIDR: 10.96.0.0/16

@@ -2,8 +2,6 @@
 # The certificate is the public operator-ca.pem from `cctl pki init`. If you paste the CA's private key instead, the
 # document is refused. Treat the key as compromised in that case, because documents get copied around.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 node:
   name: rack-1
 api:

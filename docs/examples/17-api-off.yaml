@@ -1,8 +1,6 @@
 # This document sets up an unmanaged kiosk with no API daemon, no API port and no remote administration.
 # You cannot query, change or upgrade the node remotely. To use a different document, you must reset the node.
 role: single # The role is required, because you cannot supply it later with the API disabled.
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 node:
   name: kiosk-12
 api:

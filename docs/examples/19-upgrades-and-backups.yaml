@@ -1,7 +1,5 @@
 # This document schedules nightly backups and automatic Sunday upgrades for a branch office.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 upgrades:
   automatic: apply # With the value download, the node fetches and verifies an upgrade but leaves it to you to start.
   # Schedules use systemd's OnCalendar syntax, not cron's. They are in UTC unless they name a zone.

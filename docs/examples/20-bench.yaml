@@ -1,8 +1,6 @@
 # This document is for a test bench, where the first client to connect claims the node without a code.
 # Never use it on an untrusted network, because that client gets permanent control of the machine.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 api:
   enabled: true # The insecure mode requires you to enable the API explicitly.
   insecure: true

@@ -5,7 +5,6 @@ cluster:
   name: harbour
   endpoint: 192.0.2.100
   subjectAltNames: [api.harbour.example.net]
-  kubeletDirectory: /var/lib/kubelet
 network:
   podCIDR: 10.200.0.0/16
   serviceCIDR: 10.201.0.0/16
@@ -52,13 +51,14 @@ wireguard:
         allowedIPs: [10.9.0.3/32] # The same range on two peers is refused, because one of them would get no traffic.
         persistentKeepalive: 25
 ha:
-  enabled: true
   virtualIP: 192.0.2.100/24 # The virtual IP must be outside all of the ranges above.
   interface: eno1 # This interface is on the clients' network, not on the overlay.
   virtualRouterID: 120
   unicastPeers: [192.0.2.12, 192.0.2.13] # This site's switches drop multicast.
   authPassFrom:
     file: /etc/corium/secrets/vrrp
+kubernetes:
+  podSecurity: { exemptNamespaces: [metallb-system] } # MetalLB needs the host's network.
 addons: # The add-ons must be identical on all three controllers.
   - name: metallb
     chart: metallb/metallb

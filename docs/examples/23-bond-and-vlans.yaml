@@ -1,8 +1,6 @@
 # This document sets up a network without DHCP: a bond, VLANs for the node and for storage, and local DNS and NTP
 # servers.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 node:
   addresses: [192.0.2.0/24] # Kubernetes uses the address in this subnet.
 links:

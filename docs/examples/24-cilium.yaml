@@ -1,8 +1,6 @@
 # This document installs Cilium as an add-on, in place of the CNI that k0s brings.
 # The values come from Cilium's documentation. Cilium has not been run on Corium.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 network:
   cni: custom # The node is not Ready until Cilium runs.
 addons:

@@ -1,7 +1,5 @@
 # This document installs one chart from a file and another from a repository that needs a password.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 addons:
   - name: till
     chart: ./charts/till-1.4.0.tgz # The path starts at this document, and the file is sent with it.

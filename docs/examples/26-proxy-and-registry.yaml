@@ -1,7 +1,5 @@
 # This document sets up a plant that reaches the internet only through a proxy and has its own registry and CA.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 trust:
   certificates:
     - &site |

@@ -1,8 +1,6 @@
 # This document sets up a site without any registry, where the images come on the same USB drive as the document.
 # The installer copies the image bundle to the disk, so you can remove the drive before the node first boots.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 install:
   disk: { serial: EXAMPLE0001 }
 images:

@@ -2,7 +2,7 @@
 # It has no join tokens and no VRRP password, because that command creates them.
 
 all:
-  cluster: { name: harbour, endpoint: 192.0.2.100, kubeletDirectory: /var/lib/kubelet }
+  cluster: { name: harbour, endpoint: 192.0.2.100 }
   # The ranges belong here and not under controllers, because workers need them too.
   network: { podCIDR: 10.200.0.0/16, serviceCIDR: 10.201.0.0/16 }
   install:
@@ -10,7 +10,6 @@ all:
 
 controllers:
   ha:
-    enabled: true
     virtualIP: 192.0.2.100/24
     unicastPeers: auto # Each controller gets the addresses of the other two, so the network need not carry multicast.
 

@@ -3,7 +3,6 @@ role: controller+worker
 cluster:
   name: harbour
   endpoint: 192.0.2.11
-  kubeletDirectory: /var/lib/kubelet
 install:
   disk: { type: nvme }
 firewall:

@@ -1,8 +1,6 @@
 # This document installs Corium with encrypted state and data partitions, which the TPM unlocks at boot.
 # The machine needs a TPM 2 and Secure Boot. Keep the recovery key: without it, a firmware update can lock you out.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 install:
   disk: { type: nvme }
   encrypt: tpm2 # Encryption cannot be added after the installation.

@@ -3,16 +3,13 @@
 role: single
 cluster:
   name: shop
-  kubeletDirectory: /var/lib/kubelet
 install:
   disk: { type: nvme }
 volumes: {} # Volume claims get directories under /var/lib/volumes.
 node:
-  kubelet: { seccompDefault: true, podPidsLimit: 4096 }
+  kubelet: { podPidsLimit: 4096 }
 kubernetes:
-  encryptSecrets: true
-  audit: true
-  podSecurity: { level: baseline, exemptNamespaces: [traefik] } # Traefik needs host ports.
+  podSecurity: { exemptNamespaces: [traefik] } # Traefik needs host ports.
 backup:
   enabled: true
   recipients: # Replace this with your own key from `cctl backup key`.

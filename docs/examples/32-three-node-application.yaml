@@ -2,19 +2,17 @@
 # When it is ready, `curl http://192.0.2.200/` prints the page. Its charts were rendered, but MetalLB was not run.
 
 all:
-  cluster: { name: harbour, endpoint: 192.0.2.100, kubeletDirectory: /var/lib/kubelet }
+  cluster: { name: harbour, endpoint: 192.0.2.100 }
   install:
     disk: { type: nvme }
   volumes: {} # A volume is on one node, so its pod waits while that node is down.
-  node:
-    kubelet: { seccompDefault: true, podPidsLimit: 4096 }
+  firewall: # The speakers of MetalLB use this port with both protocols.
+    allow: [{ port: 7946, from: [members] }, { port: 7946, protocol: udp, from: [members] }]
 
 controllers:
-  ha: { enabled: true, virtualIP: 192.0.2.100/24 } # This address is only for the Kubernetes API.
+  ha: { virtualIP: 192.0.2.100/24 } # This address is only for the Kubernetes API.
   kubernetes:
-    encryptSecrets: true
-    audit: true
-    podSecurity: { level: baseline, exemptNamespaces: [metallb-system] } # MetalLB needs the host's network.
+    podSecurity: { exemptNamespaces: [metallb-system] } # MetalLB needs the host's network.
   addons:
     - name: metallb
       chart: metallb/metallb

@@ -1,7 +1,5 @@
 # This document gives a node a default StorageClass whose volumes are on a mirror of two data disks.
 role: single
-cluster:
-  kubeletDirectory: /var/lib/kubelet
 raid:
   - name: data
     level: 1

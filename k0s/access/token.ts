@@ -1,13 +1,14 @@
 /** Returns a join token with its server URL replaced. A token is a gzipped, base64-encoded kubeconfig. */
 import { gunzipSync, gzipSync } from "node:zlib";
 import { isMap, parseDocument } from "yaml";
-import { DEFAULT_KUBELET_DIRECTORY, type KubeletDirectory } from "../../config/kubernetes/kubelet-directory.ts";
+import { K0S_KUBELET_DIRECTORY, type KubeletDirectory } from "../../config/kubernetes/kubelet-directory.ts";
 import { JOIN_TOKEN_EXTENSION } from "../../config/values/token.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import type { CertificateId } from "../../lib/pki/model.ts";
 import { replaceKubeconfigServer } from "./server.ts";
+import type { InheritedSettings } from "../../config/inherited.ts";
 
 const INVALID_TOKEN = "k0s token create did not print a valid token";
 
@@ -49,11 +50,13 @@ export function addClusterSettingsToToken(
   token: Secret,
   {
     kubeletDirectory,
+    inherited,
     revoked,
     restoredAtMs,
     needsSecretKey,
   }: {
     readonly kubeletDirectory: KubeletDirectory;
+    readonly inherited: InheritedSettings;
     readonly revoked: readonly CertificateId[];
     readonly restoredAtMs?: number | undefined;
     /** True for a controller's token in a cluster that may hold encrypted Secrets. */
@@ -62,12 +65,12 @@ export function addClusterSettingsToToken(
 ): Result<Secret, AppError> {
   const newest = revoked.slice(-MAX_REVOCATIONS_IN_TOKEN).map(({ issuer, serial }) => ({ issuer, serial }));
   const extension = {
-    ...(kubeletDirectory !== DEFAULT_KUBELET_DIRECTORY && { kubeletDirectory }),
+    inherited,
+    ...(kubeletDirectory !== K0S_KUBELET_DIRECTORY && { kubeletDirectory }),
     ...(needsSecretKey === true && { kubeletDirectory: OLDER_RELEASE_REFUSAL, realKubeletDirectory: kubeletDirectory }),
     ...(newest.length > 0 && { revoked: newest }),
     ...(restoredAtMs !== undefined && { restoredAtMs }),
   };
-  if (Object.keys(extension).length === 0) return ok(token);
   const kubeconfig = unpackToken(token);
   if (!kubeconfig.ok) return kubeconfig;
   const document = parseDocument(kubeconfig.value.reveal());

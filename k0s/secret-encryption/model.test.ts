@@ -8,7 +8,8 @@ const ON = "kubernetes: { encryptSecrets: true }";
 const patchApi = (api: string): string => `k0s: { patch: { spec: { api: ${api} } } }\n`;
 
 test.each([
-  ["no field", "", ENCRYPTION_FILES.plain],
+  ["no field", "", ENCRYPTION_FILES.encrypted],
+  ["the field turned off", "kubernetes: { encryptSecrets: false }", ENCRYPTION_FILES.plain],
   ["the field", ON, ENCRYPTION_FILES.encrypted],
   ["the field and empty arguments in the patch", patchApi("{ extraArgs: null }") + ON, ENCRYPTION_FILES.encrypted],
   ["its own file", patchApi("{ extraArgs: { encryption-provider-config: /own } }"), "/own"],

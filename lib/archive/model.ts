@@ -45,6 +45,8 @@ export const backupManifestSchema = z.object({
   datastore: z.enum(["etcd", "sqlite"]),
   /** True if the datastore may hold Secrets that `kubernetes.encryptSecrets` has encrypted. */
   encryptedSecrets: z.boolean().exactOptional(),
+  /** The values that the cluster has instead of the defaults. Absent in the backups of releases before 0.3. */
+  inherited: z.record(z.string(), z.unknown()).readonly().exactOptional(),
   /** The IP addresses recorded in the node's baseline. */
   addresses: z.object({
     apiAddress: optionalText,

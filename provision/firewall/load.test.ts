@@ -22,7 +22,8 @@ const OFFICE = "firewall: {operators: [198.51.100.0/24]}";
 const HOME = "firewall: {operators: [203.0.113.7]}";
 const OVERLAY = "wireguard: [{name: wg0, address: 10.9.0.1/24, generateKey: true}]";
 
-const single = (blocks: string): string => `role: single\n${blocks}\n`;
+const single = (blocks: string): string =>
+  `role: single\n${blocks}\n${blocks.includes("firewall") ? "" : "firewall: {enabled: false}\n"}`;
 const loadedOperators = (fake: FakeHost) =>
   /(?<=operators4.*elements = \{ )[\d.]+/s.exec(fake.text(FAKE_NFT_TABLE) ?? "")?.[0];
 
@@ -158,7 +159,9 @@ test("an upgrade protects the overlay address of a node from before the firewall
   expect(await rerenderIfNeeded(dependencies)).toBe("succeeded");
   expect(fake.text(FAKE_NFT_TABLE)).toContain("ip daddr { 10.9.0.1 } drop");
   expect(await readFirewallStatus(fake, undefined)).toEqual({ enabled: false, state: "loaded" });
-  expect(baseline.get()).toMatchObject({ renderVersion: RENDER_VERSION, rendered: current.rendered });
+  // The upgrade also turns Autopilot off, in the command that this drop-in repeats.
+  const { "/etc/systemd/system/k0scontroller.service.d/60-corium-kubelet.conf": __, ...others } = current.rendered;
+  expect(baseline.get()).toMatchObject({ renderVersion: RENDER_VERSION, rendered: others });
 });
 
 test("a missing rules file or a failing nft is not reported as a loaded firewall", async () => {

@@ -49,6 +49,8 @@ export interface NodeStepDependencies {
   readonly hasK0sConsent: boolean;
   /** Takes over what the token says about the cluster: its revocations, and its last restore. */
   readonly inheritFromToken: (token: Pick<JoinToken, "revoked" | "restoredAtMs">) => Promise<Result<void, AppError>>;
+  /** Records the values that the token's cluster has instead of the defaults. Returns false if the plan has others. */
+  readonly inheritSettings: (token: JoinToken) => boolean;
   /** The map of secrets that all steps read. The secrets step fills it. */
   readonly secrets: Map<string, Secret>;
   /** Tracks a handover of the CNI to GitOps that the cluster made before this controller joined. */
@@ -112,6 +114,9 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
       run: async ({ tokenField, joining }, { host, secrets }) => {
         const token = secrets.get(tokenField);
         if (token === undefined) return fail("secret", `failed to fetch the secret for ${tokenField}`);
+        const parsed = parseJoinToken(token.reveal());
+        if (parsed !== undefined && !ports.inheritSettings(parsed))
+          return fail("join-mismatch", "the cluster keeps older defaults, so the first boot must be planned again");
         const joinCheck = await checkClusterAcceptsNode(
           host,
           { token, joining, hasK0sConsent: ports.hasK0sConsent, onHandedOver: (stack) => ports.handover.record(stack) },
@@ -119,7 +124,7 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
         );
         if (!joinCheck.ok) return joinCheck;
         // Revocation is permanent, so a token that the cluster refuses must leave nothing behind.
-        const inherited = await ports.inheritFromToken(parseJoinToken(token.reveal()) ?? { revoked: [] });
+        const inherited = await ports.inheritFromToken(parsed ?? { revoked: [] });
         if (!inherited.ok) return inherited;
         if (joinCheck.value !== undefined) ports.warn(joinCheck.value);
         isClusterChecked = true;

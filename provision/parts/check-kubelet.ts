@@ -7,7 +7,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 
 export async function checkKubeletLimits(host: Host, files: readonly RenderedFile[]): Promise<Result<void, AppError>> {
   const dropIn = files.find(({ path }) => path.endsWith(`.d/${KUBELET_DROP_IN_NAME}`));
-  if (dropIn === undefined) return ok(undefined);
+  if (dropIn === undefined || !/--(?:system-reserved|eviction-hard)=/.test(dropIn.content)) return ok(undefined);
   const memory = await host.files.readText("/proc/meminfo");
   if (!memory.ok) return memory;
   const stat = await host.files.readText("/proc/stat");

@@ -97,7 +97,11 @@ function createRunningNode(blocks = "") {
   return { ...service, apply, pidOf: (unit: string) => service.fake.unitTable.get(unit)?.mainPid ?? 0 };
 }
 
-const filesOn = (fake: FakeHost): readonly string[] => FILES.filter((path) => fake.text(path) !== undefined);
+/** The kubelet always has a drop-in, which counts only if it sets a limit. */
+const filesOn = (fake: FakeHost): readonly string[] =>
+  FILES.filter((path) =>
+    path === DROP_IN ? /--max-pods|--system-reserved/.test(fake.text(path) ?? "") : fake.text(path) !== undefined,
+  );
 const running = (fake: FakeHost): readonly string[] =>
   [SSH_UNIT, LOG_UPLOAD_UNIT].filter((unit) => fake.unitTable.get(unit)?.activeState === "active");
 
@@ -129,6 +133,7 @@ test("passes a worker's kubelet limits along with its address, and restarts k0sw
     "/usr/bin/k0s",
     "worker",
     "--kubelet-extra-args=--node-ip=10.9.0.7 --max-pods=50 --pod-max-pids=4096 --seccomp-default=true --system-reserved=cpu=2000m,memory=1Gi --eviction-hard=memory.available<100Mi,nodefs.available<7%,imagefs.available<7%,nodefs.inodesFree<5%,imagefs.inodesFree<5%",
+    "--kubelet-root-dir=/var/lib/kubelet",
     "--token-file=/etc/k0s/join-token",
   ]);
   const node = { hostname: "w1", machineId: "m", addresses: {} };

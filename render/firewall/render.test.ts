@@ -19,7 +19,14 @@ const openToMembers = (rules: string): string =>
     .join("; ");
 
 test("renders nothing for a node with neither a firewall nor an overlay", () => {
-  expect(render("role: single")).toBe("");
+  expect(render("role: single\nfirewall: {enabled: false}")).toBe("");
+});
+
+test("lets operators reach pods only from a range that is narrower than /0", () => {
+  const rules = render("role: single\nfirewall: {operators: [0.0.0.0/0, '2001:db8::/32']}");
+  const prerouting = /chain prerouting.*chain input/s.exec(rules)?.[0];
+  expect(prerouting).toContain("ip6 saddr { 2001:db8::/32 } accept");
+  expect(prerouting).not.toMatch(/@operators|0\.0\.0\.0\/0/);
 });
 
 test.each([

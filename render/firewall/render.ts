@@ -164,6 +164,9 @@ function renderFilter(
   const allowed = allow.flatMap(({ port, protocol, from = ["anyone"] }) =>
     acceptFrom(from, ` ${protocol} dport ${port}`),
   );
+  // Opening the APIs to everybody, who still needs a certificate, must not open the pods too.
+  const narrow = operators.filter((range) => !range.endsWith("/0"));
+  const podOperators = narrow.length === operators.length ? matchGroup("operators") : matchAddresses("saddr", narrow);
   return {
     sets: [
       ...declareGroup("operators", operators),
@@ -173,7 +176,7 @@ function renderFilter(
     ],
     prerouting: [
       "ct state established,related accept",
-      ...accept(["operators", "members", "pods"].flatMap(matchGroup)),
+      ...accept([...podOperators, ...["members", "pods"].flatMap(matchGroup)]),
       "# Otherwise a neighbor could add a route, and reach the Kubernetes API through its Service.",
       ...matchAddresses("daddr", [...pods, ...listClusterRanges(spec, "serviceCIDR")]).map((match) => `${match} drop`),
     ],

@@ -78,6 +78,7 @@ export async function collectBackupContent(
       machineId,
       datastore,
       ...((await mayHoldEncryptedSecrets(host.files, document)) && { encryptedSecrets: true }),
+      inherited: ports.state.baseline.inherited(),
       addresses,
       controllers: controllers.value,
       ...(withoutQuorum ? { withoutQuorum: true } : await readClusterStateForBackup(host)),

@@ -68,6 +68,8 @@ import { waitForUploads } from "./wait-for-uploads.ts";
 import { checkCopiesSurviveFirstBoot } from "../volume-restore/first-boot.ts";
 import { hasStartedK0sInstall, inspectAndPlanBootstrap, listSecretsWithSource } from "./inspect.ts";
 import { hasK0sConsentFor } from "../../state/k0s-consent.ts";
+import { inheritBeforePlan, inheritFromJoinToken } from "./inherit.ts";
+import { isSameJson } from "../../lib/core/canonical-json.ts";
 
 /**
  * Runs first boot, installation or renewal, and returns the process exit code. Any failure has already been reported on
@@ -163,12 +165,16 @@ async function listStatePartitions(host: BootstrapServices["host"], boot: BootFa
   return mirror.ok ? mirror.value.disks.filter(({ isInSync }) => isInSync).map(getStatePartitionPath) : [];
 }
 
+/** `fetched` has the secrets of an earlier plan, because a source may provide a secret only once. */
 async function provision(
   services: BootstrapServices,
-  { document, found }: ValidatedBootstrapDocument,
+  validated: ValidatedBootstrapDocument,
   run: OperationHandle,
+  fetched?: Map<string, Secret>,
 ): Promise<Result<void, AppError>> {
   const { host, state, reporter } = services;
+  const [{ found }, document] = [validated, inheritBeforePlan(state, validated)];
+  const inherited = state.baseline.inherited();
   reporter.emit({ state: "running", message: "inspecting the machine" });
   const hasBackup = await checkStagedBackupAvailable(services);
   if (!hasBackup.ok) return hasBackup;
@@ -197,7 +203,7 @@ async function provision(
     if (!rewritten.ok) return rewritten;
   }
   const storedAtMs = recordActiveDocument(services, found);
-  const resolvedSecrets = inlineSecrets(secrets);
+  const resolvedSecrets = fetched ?? inlineSecrets(secrets);
   const ports = {
     ...createNodePorts(services, document, secrets, resolvedSecrets, k0sVersion),
     // This wait is a new one, because the document's file may have just been rewritten.
@@ -224,6 +230,8 @@ async function provision(
       consumeWipeOwnConsent(state, host.clock.nowMs());
     },
   });
+  if (!done.ok && fetched === undefined && !isSameJson(state.baseline.inherited(), inherited))
+    return provision(services, validated, run, resolvedSecrets);
   if (done.ok && state.meta.get("held") !== undefined) state.meta.remove("held");
   return done;
 }
@@ -268,6 +276,7 @@ function createNodePorts(
       else state.meta.set("joined-after-restore", String(restoredAtMs));
       return syncRevokedSshKeys(services);
     },
+    inheritSettings: (token) => inheritFromJoinToken(state, token),
     secrets,
     handover: createJoinCniHandoverDependencies(host, state),
     baseline: {

@@ -67,6 +67,7 @@ async function printFirstBootPlan(
     noteSecret: () => undefined,
     hasK0sConsent: false,
     inheritFromToken: async () => ok(undefined),
+    inheritSettings: () => true,
     secrets: new Map(),
     baseline: { isRecorded: () => false, record: () => ok(undefined) },
     recordMarker: () => undefined,

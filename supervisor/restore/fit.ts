@@ -26,6 +26,7 @@ import { type K0sConsent, checkRestoreK0sChange } from "../../lib/bundle/k0s-cha
 import { compareRestore } from "./comparison.ts";
 import { toPlannedContents } from "./secret-content.ts";
 import { previewDatastore } from "./datastore/preview.ts";
+import { readBackedUpSettings } from "../../config/old-defaults.ts";
 
 type Ports = Pick<RestoreDependencies, "host" | "version">;
 export type OwnRelease = Required<RestoreTargetRelease>;
@@ -102,8 +103,9 @@ export async function readOwnRelease({ host, version }: Ports): Promise<Result<O
   return ok({ release: version, k0sVersion: k0sVersion.value, stateSchema: MIGRATIONS.at(-1)?.number ?? 0 });
 }
 
-export const parseBackupDocument = ({ document }: { readonly document: string }): Document | undefined =>
-  parseDocument(document, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document;
+export const parseBackupDocument = (backup: Parameters<typeof readBackedUpSettings>[0]): Document | undefined =>
+  parseDocument(backup.document, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited: readBackedUpSettings(backup) })
+    .document;
 
 /** Fails if `k0s.patch` pins an address that this machine cannot use. Otherwise it returns the warnings. */
 export async function checkPinnedAddresses(

@@ -53,6 +53,8 @@ import type { K0sConsent } from "../../lib/bundle/k0s-change.ts";
 import type { RestorePreferences } from "../../api/restore-conflict.ts";
 import { previewDatastore } from "./datastore/preview.ts";
 import { parseRestoredDocument } from "../../diff/proposal.ts";
+import { readBackedUpSettings } from "../../config/old-defaults.ts";
+import { parseNodeDocument } from "../../offline/check-document.ts";
 
 /** The first-boot findings that a node of the old cluster causes while it is running. */
 const OLD_CLUSTER_CODES: readonly string[] = ["cluster-exists", "vip-taken", "vrid-taken"];
@@ -231,7 +233,10 @@ async function inspectBeforeFirstBoot(
   const hint = "pass a different document with --config";
   const before = parseBackupDocument(backup);
   const nowMs = ports.host.clock.nowMs();
-  const { document, findings } = parseRestoredDocument(ports.parse, text, { backedUp: before, nowMs });
+  const inherited = readBackedUpSettings(backup);
+  const parse = (each: string, atMs: number) =>
+    parseNodeDocument(each, { nowMs: atMs, inherited, allowsFutureCa: true });
+  const { document, findings } = parseRestoredDocument(parse, text, { backedUp: before, nowMs });
   if (document === undefined || hasErrors(findings)) return unfitFailure(findings, hint);
   const differences = lintRestoreFixedSettings(before, document);
   if (hasErrors(differences)) return unfitFailure(differences, hint);
@@ -240,7 +245,11 @@ async function inspectBeforeFirstBoot(
   const image = await collectStream(uploaded.read(database)).then(ok, streamErrorToResult);
   const handedOver = image.ok ? readCniHandoverFromBackup(image.value) : image;
   if (!handedOver.ok) return handedOver;
-  const firstBoot = { isUnpacked: false, ...(handedOver.value === undefined ? {} : { handedOver: handedOver.value }) };
+  const firstBoot = {
+    isUnpacked: false,
+    inherited,
+    ...(handedOver.value === undefined ? {} : { handedOver: handedOver.value }),
+  };
   const restored = { ...createRestoreRecord(ports.host, manifest), former: [], firstBoot };
   const planned = await inspectAndPlanBootstrap(ports, document, sha256Of(text), listSecretFields(document), {
     isDry: true,

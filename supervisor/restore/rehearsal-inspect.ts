@@ -20,6 +20,7 @@ import type { RestoreDependencies } from "./model.ts";
 import { deriveRehearsalDocument } from "./rehearsal-document.ts";
 import { NOT_REHEARSED, REHEARSAL_WARNINGS, describeRehearsalPlan, planIsolation } from "./rehearsal-plan.ts";
 import { toPlannedContents } from "./secret-content.ts";
+import { readBackedUpSettings } from "../../config/old-defaults.ts";
 
 /** A rehearsal whose first boot has failed may be started again. */
 function isSpareMachine({ baseline, meta, operations }: RestoreDependencies["state"]): boolean {
@@ -64,7 +65,10 @@ export async function previewRehearsal(
   if (!isolation.ok) return isolation;
   // The real restore also has the disks that a rehearsal leaves out.
   const unfit = lintRestore(document, backup.manifest);
-  const derived = parseDocument(deriveRehearsalDocument(text, document), { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+  const derived = parseDocument(deriveRehearsalDocument(text, document), {
+    nowMs: NOW_MS_FOR_APPLIED_DOCUMENT,
+    inherited: readBackedUpSettings(backup),
+  });
   if (hasErrors(unfit) || derived.document === undefined)
     return unfitFailure([...unfit, ...derived.findings], "correct the document, or choose another backup");
   // Without controllers, the preview probes none of the original's machines.
@@ -92,12 +96,15 @@ export async function previewRehearsal(
 
 /** `originalText` is the document in the backup, or the one that replaces it. */
 export async function inspectRehearsal(
-  { host, parse }: RestoreDependencies,
+  { host }: RestoreDependencies,
   backup: { readonly manifest: BackupManifest; readonly document: string },
   originalText: string,
 ): Promise<Result<{ readonly text: string; readonly record: RehearsalRecord }, AppError>> {
   const { manifest } = backup;
-  const { document, findings } = parse(originalText, NOW_MS_FOR_APPLIED_DOCUMENT);
+  const { document, findings } = parseDocument(originalText, {
+    nowMs: NOW_MS_FOR_APPLIED_DOCUMENT,
+    inherited: readBackedUpSettings(backup),
+  });
   if (document === undefined) return unfitFailure(findings, "pass a different document with --config");
   const isolation = await inspectIsolation(host, backup, document);
   if (!isolation.ok) return isolation;

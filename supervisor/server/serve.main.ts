@@ -29,7 +29,7 @@ import { postponeInterruptedChangeRecovery, recoverInterruptedChanges } from "..
 import { tryReadBootFacts, readHostnameAndOsInfo } from "../node/machine.ts";
 import { claimByBootMedia } from "../node/identity/media-claim.ts";
 import { warnAboutOtherInstallations } from "../node/storage/other-systems.ts";
-import { findNodeDocument, parseSentDocument, readApiAccessSettings } from "../node/document/own-document.ts";
+import { findNodeDocument, parseOwnDocument, readApiAccessSettings } from "../node/document/own-document.ts";
 import { isAwaitingClaimAfterReKey } from "../node/identity/re-key.ts";
 import { isResetInProgress } from "../node/lifecycle/reset-files.ts";
 import { removeOrphanedRestoreUploads } from "../restore/upload.ts";
@@ -111,7 +111,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   startAuditJournal({ state, emit });
   const stateProblem = opened.ok ? undefined : opened.error;
   const parse = (text: string, nowMs: number) =>
-    withGcForLargeText(text, () => parseSentDocument(state, text, { nowMs, k0sVersions: listedK0sVersions }));
+    withGcForLargeText(text, () => parseOwnDocument(state, text, { nowMs, k0sVersions: listedK0sVersions }));
   const connections = createConnectionRegistry();
   const gate = { host, paths, state, version, parse, lastConnection: () => connections.last };
   await removeStaleTemporaryFiles({ host, paths, isNode: options.isNode });

@@ -43,6 +43,8 @@ import type { ClaimCodeVerifier } from "./enrollment.ts";
 import type { ApiServices } from "./services.ts";
 import { stringify } from "yaml";
 import { createKeylessSlot } from "../upgrade/keyless-slot.ts";
+import { otherSlot } from "../../boot/bootenv.ts";
+import { readStoredSlotReleases } from "../upgrade/records.ts";
 
 const RESPONSE_GRACE_MS = 1_000;
 
@@ -65,7 +67,12 @@ export interface DaemonStart {
 
 export function createDaemonServices(start: DaemonStart) {
   const { isNode, isKeptEtc, boot, diskMove, stateProblem } = start;
-  const gate = { ...start.gate, keylessSlot: boot && createKeylessSlot({ ...start.gate, boot }) };
+  const gate = {
+    ...start.gate,
+    keylessSlot: boot && createKeylessSlot({ ...start.gate, boot }),
+    findOtherRelease: () =>
+      boot?.slot && readStoredSlotReleases(start.gate.state)?.slots[otherSlot(boot.slot)]?.version,
+  };
   const { enrollment, connections, findOwn, emit, onAdopted } = start;
   const { host, paths, state, parse } = gate;
   const booted = boot === undefined ? {} : { boot };

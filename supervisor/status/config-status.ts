@@ -152,9 +152,13 @@ export function createConfigStatusReader(
     const handedOver = state.handover.done()?.stack;
     const id = `${baseline.document.id} ${baseline.atMs} ${replaced.length} ${handedOver ?? ""}`;
     const recorded = cachedRecorded(id, () => {
-      const { document, findings } = parseDocument(baseline.document.text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+      const inherited = state.baseline.inherited();
+      const { document, findings } = parseDocument(baseline.document.text, {
+        nowMs: NOW_MS_FOR_APPLIED_DOCUMENT,
+        inherited,
+      });
       const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
-      const common = { id, baseline, replaced, handedOver, fingerprintKey };
+      const common = { id, baseline, inherited, replaced, handedOver, fingerprintKey };
       if (document === undefined) {
         const refused = findings.find(({ severity }) => severity === "error");
         return refused === undefined ? common : { ...common, refused };
@@ -221,10 +225,10 @@ const cameFromConfigFile = (origin: AppliedConfigBaseline["document"]["origin"],
   origin === config || origin === "apply" || origin === "enroll" || origin === "install";
 
 function compareWithBaseline(
-  { baseline, document: before, ...recorded }: RecordedNodeConfig,
+  { baseline, document: before, inherited, ...recorded }: RecordedNodeConfig,
   text: string,
 ): ConfigFileDrift {
-  const { findings, document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+  const { findings, document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited });
   if (document === undefined || before === undefined) {
     return { is: "invalid", first: findings.find(({ severity }) => severity === "error") };
   }

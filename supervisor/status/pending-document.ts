@@ -1,9 +1,10 @@
 /** While an apply awaits confirmation, the node already runs its document, but the baseline still holds the old one. */
 import { readUndoRecords } from "../../apply/undo/undo.ts";
 import type { Document } from "../../config/document.ts";
-import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStateStore } from "../../state/open.ts";
+import { parseOwnDocument } from "../node/document/own-document.ts";
 
 /**
  * Returns a reader for the document of the apply that awaits confirmation. The reader parses it once per apply, and
@@ -24,7 +25,8 @@ export function createPendingDocumentReader(
       ? records.value.find(({ operation }) => operation === running.id)?.awaited?.text
       : undefined;
     if (text === undefined) return undefined;
-    cached = { id: running.id, document: parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document };
+    const { document } = parseOwnDocument(state, text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+    cached = { id: running.id, document };
     return cached.document;
   };
 }

@@ -27,6 +27,7 @@ import { snapshotStateBeforeUpgrade } from "./snapshot.ts";
 import { upgradeBusyFailure, findDatastoreK0sVersion, type NodeSlotState, readNodeSlotState } from "./status.ts";
 import { UPGRADE_STEPS_WITHOUT_BACKUP, UPGRADE_STEPS } from "./steps.ts";
 import { rollBackTrial } from "./rollback.ts";
+import { checkReleaseKeepsSettings } from "./document-lint.ts";
 
 /** The reboot is delayed this long so that the API response reaches the client first. */
 const RESPONSE_GRACE_MS = 1_000;
@@ -44,7 +45,7 @@ export async function startTrialBoot(
 ): Promise<UpgradeStartResult> {
   const node = await readNodeSlotState(ports);
   if (!node.ok) return node;
-  const sides = selectTrialSlots(node.value, isRollback);
+  const sides = selectTrialSlots(ports, node.value, isRollback);
   if (!sides.ok) return sides;
   const { from, to } = sides.value;
   const slotEnv = await readSlotEnvOfRelease(ports, to.slot, to.release);
@@ -92,6 +93,7 @@ export const failUpgradeOperation = (run: OperationHandle, error: AppError): voi
   run.fail(formatError(error), { kind: "upgrade-failed", severity: "error", message: error.message });
 
 function selectTrialSlots(
+  { state }: UpgradeDependencies,
   node: NodeSlotState,
   isRollback: boolean,
 ): Result<{ readonly from: ReleaseInSlot; readonly to: ReleaseInSlot }, AppError> {
@@ -116,6 +118,8 @@ function selectTrialSlots(
     consent,
   });
   if (!compatible.ok && running.digest !== other.release.digest) return compatible;
+  const keepsSettings = checkReleaseKeepsSettings(state, running, other.release);
+  if (!keepsSettings.ok) return keepsSettings;
   return ok({ from: { slot: releases.good, release: running }, to: { slot: other.slot, release: other.release } });
 }
 

@@ -4,6 +4,11 @@ import { buildMinimalJsonSchema } from "../../config/json-schema.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { formatDocumentPath, type DocumentFieldPath } from "../../config/path.ts";
 import { maskSecretKeysInPath } from "../../config/findings/displayed-keys.ts";
+import { hasOldDefaults, listFieldsMisreadBy } from "../../config/old-defaults.ts";
+import type { InstalledRelease } from "../../lib/bundle/model.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
 type JsonSchema = Readonly<Record<string, unknown>>;
 
@@ -50,4 +55,18 @@ export function findDocumentErrorsUnderSchema(text: string, schema: JsonSchema):
       const line = positionOf(path)?.line;
       return `${path}${line === undefined ? "" : ` (line ${line})`}: ${message}`;
     });
+}
+
+/** Fails if an older release would drop a default that the node relies on. Its schema does not show that. */
+export function checkReleaseKeepsSettings(
+  { baseline }: Pick<NodeStateStore, "baseline">,
+  running: InstalledRelease,
+  { version }: InstalledRelease,
+): Result<void, AppError> {
+  if (hasOldDefaults(running.version)) return ok(undefined);
+  const fields = listFieldsMisreadBy(version, baseline.get()?.document.text ?? "", baseline.inherited());
+  if (fields.length === 0) return ok(undefined);
+  return fail("document", `release ${version} would refuse or misread ${fields.join(", ")} in this node's document`, {
+    hint: 'stay on this release, or first apply a change with these fields as that release needs them; see "Before you roll back" in the changelog',
+  });
 }

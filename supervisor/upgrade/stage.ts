@@ -11,7 +11,7 @@ import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
-import { findDocumentErrorsUnderSchema } from "./document-lint.ts";
+import { checkReleaseKeepsSettings, findDocumentErrorsUnderSchema } from "./document-lint.ts";
 import { downloadUpgradeBundle } from "./download.ts";
 import { checkReleaseImages } from "./images.ts";
 import type { UpgradeBundleInboxDependencies } from "./inbox.ts";
@@ -107,6 +107,8 @@ async function checkBundleFits(
     const hint = "change these fields with `cctl apply` first";
     return fail("document", `this node's document is not valid for release ${release.version}`, { details, hint });
   }
+  const keepsSettings = checkReleaseKeepsSettings(ports.state, booted.release, release);
+  if (!keepsSettings.ok) return keepsSettings;
   const images = await checkReleaseImages(ports.host, { document, from: booted.release, to: release }, consent);
   if (!images.ok) return images;
   const slots = await findSlotDevices(ports);

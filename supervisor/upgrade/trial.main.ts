@@ -2,7 +2,7 @@
  * Entry point of `corium trial`, which supervises a release's single trial boot. If this program fails, its systemd
  * unit reboots the machine.
  */
-import { parseDocument } from "../../config/load.ts";
+import { parseOwnDocument } from "../node/document/own-document.ts";
 import { createSystemdNotify } from "../../lib/host/notify.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
@@ -41,7 +41,8 @@ export const trialBootCommand: CliCommandHandler = async (argv, io) => {
   const runTrial = async (): Promise<string | undefined> => {
     const state = openState(paths);
     if (!state.ok) return state.error.message;
-    const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs, k0sVersions: listedK0sVersions });
+    const parse = (text: string, nowMs: number) =>
+      parseOwnDocument(state.value, text, { nowMs, k0sVersions: listedK0sVersions });
     const outcome = await runTrialBoot({ host, paths, state: state.value, version, parse, boot, openGate });
     if (outcome === "going-back") await waitForAbort(io.signal);
     else await updateBootloaderIfApiDisabled({ host, paths, state: state.value, version, boot, emit });

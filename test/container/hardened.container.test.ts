@@ -64,8 +64,7 @@ async function expectExemptionNamed(site: LifeSite): Promise<void> {
   await eventually("the status to name the exemption", async () =>
     (await site.lab.operator.cctl(["status", "c1"])).stdout.includes(hint),
   );
-  const { kubernetes } = site.file.blocks.controllers as { kubernetes: { podSecurity: object } };
-  kubernetes.podSecurity = { ...kubernetes.podSecurity, exemptNamespaces: ["agents"] };
+  changeControllers(site, { kubernetes: { podSecurity: { exemptNamespaces: ["agents"] } } });
   await site.apply();
 }
 
@@ -91,9 +90,8 @@ async function expectLoginWithPrivateCa(site: LifeSite): Promise<void> {
 }
 
 async function expectAuditSwitches(site: LifeSite): Promise<void> {
-  const { kubernetes } = site.file.blocks.controllers as { kubernetes: { audit: boolean } };
   for (const isOn of [false, true]) {
-    kubernetes.audit = isOn;
+    changeControllers(site, { kubernetes: { audit: isOn } });
     await site.apply();
     await site.node("c1").kubectl(["create", "configmap", `audit-${isOn}`]);
   }

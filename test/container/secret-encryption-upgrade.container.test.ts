@@ -38,7 +38,7 @@ if (canRun) {
   const directory = mkdtempSync(join(import.meta.dir, "../../out/secret-encryption-"));
   afterAll(() => rmSync(directory, { recursive: true, force: true }));
   older = await buildEarlierContainerRelease(directory, "bd874e8a");
-  newer = await buildContainerRelease(directory, "0.2.2-dev", { buildOptions: chooseTestK0s().argv });
+  newer = await buildContainerRelease(directory, "0.3.0-dev", { buildOptions: chooseTestK0s().argv });
 }
 
 /** Every machine boots the older release. The first step uses that release's cctl, and the others use this one. */
@@ -122,7 +122,7 @@ describeUpgrade("two controllers of 0.2.1", {
   },
   "decrypt the Secrets with `cctl apply`, after which a downgrade is allowed": async (site) => {
     const { operator } = site.lab;
-    writeFileSync(join(operator.directory, "off.yaml"), "role: controller\ncluster: { name: demo }\n");
+    writeFileSync(join(operator.directory, "off.yaml"), "role: controller\nkubernetes: { encryptSecrets: false }\n");
     await runCctlOrThrow(operator, ["apply", "c1", "c2", "--file", "off.yaml", "--yes"]);
     await eventually("the downgrade to be allowed", () => operator.must(planDowngrade()));
     await eventually("etcd to write its database", () => isInPlainText(site.node("c1"), "old", DATABASE));

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
-import { parseDocument } from "../../config/load.ts";
+import { parseOwnDocument } from "../../supervisor/node/document/own-document.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { openState, type NodeStateStore } from "../../state/open.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
@@ -59,7 +59,7 @@ export function openReleasedNode(name: string): ReleasedNode {
     paths: nodePaths(),
     state,
     version: "2",
-    parse: (text, nowMs) => parseDocument(text, { nowMs }),
+    parse: (text, nowMs) => parseOwnDocument(state, text, { nowMs }),
   };
   return {
     fake,

@@ -50,17 +50,23 @@ function open(name: string): ReleasedNode {
   return node;
 }
 
-test.each(["s1", "restored"])("%s starts in sync, and the upgrade only makes SQLite sync each commit", async (name) => {
-  const node = open(name);
-  const readFiles = () => node.fake.paths("/etc").map((path) => [path, node.fake.text(path)]);
-  const kine =
-    '    kine:\n      dataSource: "sqlite://file:/var/lib/k0s/db/state.db?mode=rwc&_journal=WAL&_synchronous=FULL"\n';
-  const expected = readFiles().map(([path, text]) => [path, text?.replace(/(?<=^ {2}storage:\n)/m, kine)]);
-  expect(await start(node)).toBe("succeeded");
-  expect(readFiles()).toEqual(expected);
-  for (const unit of node.fake.unitTable.keys()) await node.fake.systemd.start(unit);
-  expect(await readConfigStatus(node)).toEqual({ state: "in-sync", reasons: [] });
-});
+test.each(["s1", "restored"])(
+  "%s starts in sync, and the upgrade only syncs SQLite and closes the pods",
+  async (name) => {
+    const node = open(name);
+    const readFiles = () => node.fake.paths("/etc").map((path) => [path, node.fake.text(path)]);
+    const kine =
+      '    kine:\n      dataSource: "sqlite://file:/var/lib/k0s/db/state.db?mode=rwc&_journal=WAL&_synchronous=FULL"\n';
+    const expected = readFiles().map(([path, text]) => [
+      path,
+      text?.replace(/(?<=^ {2}storage:\n)/m, kine).replaceAll(/^ +ip6? saddr @operators\d accept\n/gm, ""),
+    ]);
+    expect(await start(node)).toBe("succeeded");
+    expect(readFiles()).toEqual(expected);
+    for (const unit of node.fake.unitTable.keys()) await node.fake.systemd.start(unit);
+    expect(await readConfigStatus(node)).toEqual({ state: "in-sync", reasons: [] });
+  },
+);
 
 test("the store's records say which machines are controllers", async () => {
   const [stored] = unwrap(await readClusterRecords(operator, "demo"));

@@ -5,7 +5,7 @@ import { hashClusterSettings } from "../../apply/cluster-content.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { takeUndoSnapshot } from "../../apply/undo/undo.ts";
-import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { type ReleasedNode, openReleasedNode } from "./node.ts";
 import { readConfigStatus, start } from "./start.ts";
@@ -184,9 +184,8 @@ test("re-renders files that the earlier release wrote after a rollback, and keep
 });
 
 test("computes the same cluster digest as the earlier release, so controllers agree during a rolling upgrade", async () => {
-  const { document } = parseDocument(open("founder").fake.text("/etc/corium/config.yaml") ?? "", {
-    nowMs: NOW_MS_FOR_APPLIED_DOCUMENT,
-  });
+  const { gate, fake } = open("founder");
+  const { document } = gate.parse(fake.text("/etc/corium/config.yaml") ?? "", NOW_MS_FOR_APPLIED_DOCUMENT);
   if (document === undefined) throw new Error("no document");
   // The digest that the earlier release computed.
   expect(hashClusterSettings(document, "k")).toBe("389122df677792b3c13471ac717f18ae6bccf93f3cb4081f182bc8ec00e6eba6");

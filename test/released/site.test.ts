@@ -82,7 +82,9 @@ describe.each(Object.entries(sites))("a site of %s", (_, { directory, operator, 
     });
     for (const name of ["c1", "w1"]) {
       const rendered = unwrap(await operator.files.readText(`/out/${name}.yaml`));
-      expect(Bun.YAML.parse(rendered)).toEqual(Bun.YAML.parse(readDocument(open(name))));
+      // This command does not ask the nodes what they have inherited, so it adds the firewall of a new cluster.
+      const firewall = { members: ["10.0.2.11", "10.0.2.21"] };
+      expect(Bun.YAML.parse(rendered)).toEqual({ firewall, ...(Bun.YAML.parse(readDocument(open(name))) as object) });
     }
   });
 

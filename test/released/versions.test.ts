@@ -9,7 +9,7 @@ import { sampleListedRelease } from "../support/releases.ts";
 const releaseOf = (version: string) => sampleListedRelease(version, { minFrom: "0.1.0" });
 const current = releaseOf(packageJson.version);
 
-describe.each(["0.1.0", "0.2.0", "0.2.1"])("release %s", (version) => {
+describe.each(["0.2.0", "0.2.1", "0.2.2"])("release %s", (version) => {
   const earlier = releaseOf(version);
 
   test("may change a node of this version with its cctl, and the other way round", () => {

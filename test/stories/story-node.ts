@@ -16,7 +16,7 @@ import type { ApiServices } from "../../supervisor/server/services.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { confirmOnNewCaConnection, pendingOperatorCaOf, confirmOrCancelApply } from "../../apply/waiting.ts";
-import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { fail } from "../../lib/core/app-error.ts";
@@ -39,7 +39,7 @@ import { writeEmptyDatabase } from "../support/copied-database.ts";
 import { type FakeHost, type FakeUnit, fakeHost } from "../support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../support/fake-k0s.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { parseNodeDocument } from "../../offline/check-document.ts";
+import { parseOwnDocument } from "../../supervisor/node/document/own-document.ts";
 
 /** The inputs of a first boot besides the document. */
 export interface BootstrapInputs {
@@ -85,7 +85,7 @@ const takeServerCertificate = (): Promise<CertificateAndKey> =>
 export async function startStoryNode(
   collectorOverrides: Partial<StatusCollectors> = {},
   address = "127.0.0.1",
-  version = "0.1.0",
+  version = "0.3.0",
 ): Promise<StoryNode> {
   const directory = mkdtempSync(join(tmpdir(), "corium-story-"));
   const real = { database: join(directory, "corium.db"), marker: join(directory, "bootstrapped") };
@@ -118,7 +118,7 @@ export async function startStoryNode(
   const enrollment = await loadOrCreateClaimCode(machine, paths.enrollment, fingerprint);
   if (!enrollment.ok) throw new Error(enrollment.error.message);
   const parse = (text: string, nowMs = machine.clock.nowMs()): ReturnType<ApiServices["config"]["parse"]> =>
-    parseNodeDocument(text, { nowMs });
+    parseOwnDocument(state, text, { nowMs });
   const code = (): string => {
     const stored = JSON.parse(machine.text(paths.enrollment) ?? "{}") as { readonly code?: string };
     return stored.code ?? "";
@@ -153,7 +153,7 @@ export async function startStoryNode(
     paths,
     state,
     version,
-    parse: (text, nowMs) => parseNodeDocument(text, { nowMs }),
+    parse: (text, nowMs) => parseOwnDocument(state, text, { nowMs }),
     // Time on the fake machine does not pass on its own, so the hold never expires.
     holdFor: () => new Promise(() => undefined),
   };
@@ -290,7 +290,7 @@ function simulateBootstrap(
   { state, machine, k0s, marker }: Pick<StoryNode, "state" | "machine" | "k0s"> & { readonly marker: string },
   { addresses = {}, secretOf }: BootstrapInputs = {},
 ): void {
-  const { document, findings } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+  const { document, findings } = parseOwnDocument(state, text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document === undefined) throw new Error(JSON.stringify(findings));
   const hostname = document.node.name ?? "corium-01234567";
   machine.put("/proc/sys/kernel/hostname", `${hostname}\n`);

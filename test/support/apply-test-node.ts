@@ -84,7 +84,7 @@ export function createApplyTestNode(
     paths: { stateDir: "/var/lib/corium", config: "/etc/corium/config.yaml" },
     state,
     version: "1",
-    parse: (text, nowMs) => parseDocument(text, { nowMs }),
+    parse: (text, nowMs) => parseDocument(text, { nowMs, inherited: state.baseline.inherited() }),
   });
   return {
     fake,

@@ -12,7 +12,7 @@ import type { ClaimCodeVerifier } from "../../supervisor/server/enrollment.ts";
 import { loadOrCreateClaimCode } from "../../supervisor/server/enrollment.ts";
 import type { ApiServices, NodeDocumentLookup } from "../../supervisor/server/services.ts";
 import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
-import { parseSentDocument } from "../../supervisor/node/document/own-document.ts";
+import { parseOwnDocument } from "../../supervisor/node/document/own-document.ts";
 import { createEncryptedVolumeService } from "../../supervisor/node/storage/volumes.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
@@ -79,7 +79,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
     emit: () => undefined,
     enrollment: opened.value,
     config: {
-      parse: (text, nowMs = fake.clock.nowMs()) => parseSentDocument(state, text, { nowMs }),
+      parse: (text, nowMs = fake.clock.nowMs()) => parseOwnDocument(state, text, { nowMs }),
       findOwn: async () => api.own,
       redact: () => "(redacted)",
     },

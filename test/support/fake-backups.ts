@@ -57,7 +57,7 @@ export function installFakeBackups(host: FakeHost, state: NodeStateStore): FakeB
   const snapshotTo = (path: string): void => host.put(path, `database ${PLAINTEXT_MARKER}`);
   const fake: FakeBackups = {
     host,
-    ports: { host, state: { ...state, snapshotTo }, paths: nodePaths(), version: "0.1.0", openBucket: openS3Bucket },
+    ports: { host, state: { ...state, snapshotTo }, paths: nodePaths(), version: "0.3.0", openBucket: openS3Bucket },
     free: new Map([
       ["/", 0],
       ["/var", GIB],

@@ -34,7 +34,8 @@ async function render(
     const publicKey = deriveWireguardPublicKey(
       wireguardPrivateKeyFromBytes(new Uint8Array(32).fill((numbers[at] ?? 0) * 8)),
     );
-    const status = { bootstrapped: current !== undefined, role: "controller", overlay: [], setup: {} };
+    const os = { booted: { version: "0.3.0" } };
+    const status = { bootstrapped: current !== undefined, role: "controller", overlay: [], setup: {}, os };
     return {
       machine,
       current,

@@ -13,11 +13,13 @@ import {
   listUnlistedMembers,
 } from "../model.ts";
 import type { ApplySession } from "../session.ts";
+import type { InheritedSettings } from "../../../config/inherited.ts";
 
 export async function renderDocuments(
   session: ApplySession,
   machines: readonly InspectedMachine[],
   { founder, members, departures }: Pick<ClusterSnapshot, "founder" | "members" | "departures">,
+  restored?: InheritedSettings,
 ): Promise<Result<readonly RenderedMachine[], AppError>> {
   const { record, initialPins } = session;
   const [unlisted, skipped] = [listUnlistedMembers({ ...session, members }), listSkippedMachines(session)];
@@ -34,6 +36,7 @@ export async function renderDocuments(
   return renderClusterDocuments(session, machines, {
     founder,
     absent,
+    restored,
     meshKeys: keys.value,
     skipped: skipped.map(({ name, address = initialPins.get(name)?.address }) => ({ name, address })),
     leaving: [...departures.map(({ traces }) => traces), ...removed],

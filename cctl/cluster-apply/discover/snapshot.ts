@@ -2,7 +2,7 @@
 import { ok } from "../../../lib/core/result.ts";
 import { type ClusterMember, type Known, listMembers, runsControlPlane } from "../../engine/model.ts";
 import { readClusterState } from "../../engine/snapshot.ts";
-import type { ClusterSnapshot, InspectedMachine, RenderedMachine } from "../model.ts";
+import type { CheckedBackup, ClusterSnapshot, InspectedMachine, RenderedMachine } from "../model.ts";
 import { addVolumeCopies } from "../plan/departure-volumes.ts";
 import { refuseFoundMachines } from "../plan/identity.ts";
 import { findMissingMoveAll } from "../plan/move-all.ts";
@@ -24,6 +24,8 @@ import type { ReadSecret } from "../../actions/secrets.ts";
 import { openSecretReader, withBackedUpSecrets } from "./secrets.ts";
 import { addStrandedVolumes } from "./stranded-volumes.ts";
 import { withExpectedCluster } from "../plan/reused-datastore.ts";
+import type { InheritedSettings } from "../../../config/inherited.ts";
+import { readBackedUpSettings } from "../../../config/old-defaults.ts";
 
 /** Changes nothing, apart from claiming the new machines and having them generate their mesh keys. */
 export async function discoverCluster(session: ApplySession): Promise<Known<ClusterSnapshot>> {
@@ -49,14 +51,21 @@ async function inspectCluster(
   // The old members can leave only once the cluster is back, which is a matter for the next plan.
   const leaving = isRestoring ? ok([]) : await findDepartures(session, found, facts.members);
   if (!leaving.ok) return leaving;
-  const rendered = await renderDocuments(session, found, { ...facts, departures: leaving.value });
-  if (!rendered.ok) return rendered;
-  const unmoved = findMissingMoveAll(rendered.value, request);
+  const render = (restored?: InheritedSettings) =>
+    renderDocuments(session, found, { ...facts, departures: leaving.value }, restored);
+  const drafts = await render();
+  if (!drafts.ok) return drafts;
+  const unmoved = findMissingMoveAll(drafts.value, request);
   if (unmoved !== undefined) return ok({ ...facts, machines: [], departures: [], problems: [unmoved] });
-  const secrets = await openSecretReader(session, rendered.value, facts);
+  const secrets = await openSecretReader(session, drafts.value, facts);
   if (!secrets.ok) return secrets;
   const { read, vrrpPassword } = secrets.value;
-  const backups = await inspectBackups(session, rendered.value, facts.founder, read);
+  const backup = await findBackupToRestore(session, drafts.value, facts.founder, read);
+  if (!backup.ok) return backup;
+  // The documents of a restored cluster depend on the settings that its backup has inherited.
+  const rendered = backup.value === undefined ? drafts : await render(readBackedUpSettings(backup.value));
+  if (!rendered.ok) return rendered;
+  const backups = await inspectBackups(session, rendered.value, facts.founder, read, backup.value);
   if (!backups.ok) return backups;
 
   const isUnfinished = rendered.value.some((one) => keepsItsDocument(one) && one.current?.text !== one.text);
@@ -84,22 +93,32 @@ async function inspectCluster(
   });
 }
 
+async function findBackupToRestore(
+  session: ApplySession,
+  machines: readonly RenderedMachine[],
+  founderName: string | undefined,
+  readSecret: ReadSecret,
+): Promise<Known<CheckedBackup | undefined>> {
+  const founder = machines.find(({ machine }) => machine.name === founderName);
+  if (founder === undefined || session.request.restore === undefined) return ok(undefined);
+  return findNewestGoodBackup(session, { founder, machines, readSecret });
+}
+
 /** Only a cluster that does not exist yet has a founder, and only then do its backups matter. */
 async function inspectBackups(
   session: ApplySession,
   machines: readonly RenderedMachine[],
   founderName: string | undefined,
   readSecret: ReadSecret,
+  backup: CheckedBackup | undefined,
 ): Promise<Known<Pick<ClusterSnapshot, "restore" | "unusedBackup">>> {
   const founder = machines.find(({ machine }) => machine.name === founderName);
   if (founder === undefined) return ok({});
   const search = { founder, machines, readSecret };
-  if (session.request.restore === undefined)
+  if (backup === undefined)
     return ok({ unusedBackup: keepsItsDocument(founder) ? undefined : await findUnusedBackup(session, search) });
-  const backup = await findNewestGoodBackup(session, search);
-  if (!backup.ok) return backup;
-  session.record.selectById(backup.value.manifest.cluster.id);
-  const restore = await dryRunRestore(session, search, backup.value);
+  session.record.selectById(backup.manifest.cluster.id);
+  const restore = await dryRunRestore(session, search, backup);
   return restore.ok ? ok({ restore: restore.value }) : restore;
 }
 

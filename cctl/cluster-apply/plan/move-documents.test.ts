@@ -50,7 +50,8 @@ test.each([
     "api: {allowFrom: [10.0.1.0/24]}",
     { api: { allowFrom: ["10.0.0.0/24", "10.0.1.0/24"] } },
   ],
-  ["firewall: {operators: [10.0.0.0/24]}", "", {}],
+  ["firewall: {operators: [10.0.0.0/24]}", "", { firewall: {} }],
+  ["firewall: {operators: [10.0.0.0/24]}", "firewall: {enabled: false}", { firewall: { enabled: false } }],
 ])("a machine admits the operator from the new subnet during the move: %s, then %s", (running, wanted, fields) => {
   const one = createMachine(running, wanted);
   const text = admitNewAddresses(SNAPSHOT, one);

@@ -2,7 +2,8 @@
 import { countMinorSteps } from "../../../lib/bundle/k0s-change.ts";
 import { checkJoinVersion, checkReadsSecrets } from "../../cluster/join-version.ts";
 import { runsControlPlane } from "../../engine/model.ts";
-import { type ClusterSnapshot, type PlannedMachine, isController, problemFromError } from "../model.ts";
+import { type ClusterSnapshot, type PlannedMachine, isController, planProblem, problemFromError } from "../model.ts";
+import { hasOldDefaults, listFieldsMisreadBy } from "../../../config/old-defaults.ts";
 
 /** Adds the change of k0s, or its refusal, to each machine that has yet to get its document. */
 export function withK0sChanges({ machines, founder, request, restore }: ClusterSnapshot): readonly PlannedMachine[] {
@@ -30,7 +31,23 @@ export function withK0sChanges({ machines, founder, request, restore }: ClusterS
     const readable = checkReadsSecrets({ status: one.status, controllers: [], restoresEncryptedSecrets });
     if (!readable.ok) checked.set(one, { ...one, problems: [...one.problems, problemFromError(readable.error)] });
   }
-  return machines.map((one) => checked.get(one) ?? one);
+  const all = machines.map((one) => checked.get(one) ?? one);
+  return restore !== undefined && hasOldDefaults(restore.backup.manifest.release)
+    ? all
+    : all.map(withOldReleaseProblem);
+}
+
+/** An older release would accept most documents that rely on today's defaults, and ignore those. */
+function withOldReleaseProblem(one: PlannedMachine): PlannedMachine {
+  const { status, text, facts, problems } = one;
+  const { version } = status.os.booted;
+  const fields = listFieldsMisreadBy(version, text, facts.inherited ?? {});
+  if (fields.length === 0) return one;
+  const message = `this machine runs Corium ${version}, which would refuse or misread ${fields.join(", ")}`;
+  const hint = status.bootstrapped
+    ? "upgrade it first with `cctl upgrade`, or write these fields as its document has them"
+    : "boot it from a current image";
+  return { ...one, problems: [planProblem("too-old", message, hint), ...problems] };
 }
 
 /** Returns true if the machine is the first controller with the next minor version of Kubernetes. */

@@ -33,6 +33,7 @@ import type { ApplySession } from "../session.ts";
 import { type SpareInstallation, isOriginalEncrypted, planInstallation } from "./install.ts";
 import { checkBundles, checkSecrets, renderFounder, standInFor } from "./safe.ts";
 import { findFounder } from "./spare.ts";
+import { readBackedUpSettings } from "../../../config/old-defaults.ts";
 
 /** A part is absent if a problem has kept it from being planned. */
 export interface PlannedRehearsal {
@@ -78,13 +79,18 @@ export async function discoverRehearsal(
   const stored = keep(isLive ? undefined : await client.get("/v1/images"));
   const architecture = stored?.json.architecture ?? installation?.answer.firstBoot?.architecture;
   const bundles = await checkBundles(session, machine.value, architecture);
-  const text = renderFounder(session, machine.value, bundles.images);
-  if (!text.ok) return text;
-  const founder = standInFor(spare, machine.value, text.value);
+  const draft = renderFounder(session, machine.value, bundles.images);
+  if (!draft.ok) return draft;
+  const searcher = standInFor(spare, machine.value, draft.value);
   const machines = cluster.machines.map((each) => standInFor(spare, each));
   const reader = await openSecretReader(session, machines, { founder: machine.value.name });
   if (!reader.ok) return reader;
-  const found = await findNewestGoodBackup(session, { founder, machines, readSecret: reader.value.read });
+  const found = await findNewestGoodBackup(session, { founder: searcher, machines, readSecret: reader.value.read });
+  const text = found.ok
+    ? renderFounder(session, machine.value, bundles.images, readBackedUpSettings(found.value))
+    : draft;
+  if (!text.ok) return text;
+  const founder = { ...searcher, text: text.value };
   const supplied = await checkSecrets(
     session,
     machine.value,

@@ -21,6 +21,7 @@ import { listSecretFiles } from "../discover/dry-run.ts";
 import { type InspectedMachine, type RenderedMachine, problemFromError } from "../model.ts";
 import { lintMissingSecrets } from "../plan/machine.ts";
 import type { ApplySession } from "../session.ts";
+import type { InheritedSettings } from "../../../config/inherited.ts";
 
 /** Puts the spare in a machine's place, as the blank machine that the real restore would find there. */
 export const standInFor = (
@@ -34,8 +35,9 @@ export function renderFounder(
   { cluster }: ApplySession,
   founder: ClusterMachine,
   images: readonly DeclaredImageBundle[],
+  inherited?: InheritedSettings,
 ): Known<string> {
-  const facts = { founder: founder.name, machines: new Map() };
+  const facts = { founder: founder.name, machines: new Map([[founder.name, { inherited }]]) };
   const rendered = renderMachineDocuments({ ...cluster, machines: [founder] }, facts);
   if (!rendered.ok) return rendered;
   const text = rendered.value[0]?.text ?? "";

@@ -1,7 +1,7 @@
 /** Pure checks of whether a joining node fits the cluster, and whether its name is already in use. */
 import { z } from "zod";
 import { formatClusterFileRemovalHint } from "../../../config/cluster/removal-hint.ts";
-import { DEFAULT_KUBELET_DIRECTORY } from "../../../config/kubernetes/kubelet-directory.ts";
+import { K0S_KUBELET_DIRECTORY } from "../../../config/kubernetes/kubelet-directory.ts";
 import type { JoinToken } from "../../../config/values/token.ts";
 import { formatEtcdLeaveCommand } from "../../../k0s/cluster/members.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
@@ -25,7 +25,7 @@ export interface JoiningNodeIdentity {
   readonly peerAddress?: string;
   /** The version that the node's k0s reports, such as `v1.36.3+k0s.2`. */
   readonly k0sVersion?: string;
-  /** The document's kubelet directory, unless it is the default. */
+  /** The document's kubelet directory, unless it is k0s's own. */
   readonly kubeletDirectory?: string;
   /** The port at which the cluster's endpoint serves the API, if `k0s.patch` moves it. */
   readonly apiPort?: number;
@@ -47,7 +47,7 @@ export function checkSecretEncryption(
     return fail("join-mismatch", OWN_FILE_CANNOT_READ, { hint: "remove that argument and apply the document again" });
   if (secretEncryption !== "on" || isUsedByCluster) return ok(undefined);
   return fail("join-mismatch", "kubernetes.encryptSecrets: this node would encrypt Secrets, but the cluster does not", {
-    hint: "turn it on for the cluster's controllers and run `cctl retry` for this node, or remove it from this document",
+    hint: "turn it on for the cluster's controllers and run `cctl retry` for this node, or set it to false in this document",
   });
 }
 
@@ -62,7 +62,7 @@ export function findPatchedApiPort({ k0s }: Document): Pick<JoiningNodeIdentity,
 /** A storage driver has one setting for the whole cluster, so it could not mount volumes on a node that differs. */
 export function checkKubeletDirectory(
   token: JoinToken,
-  { kubeletDirectory = DEFAULT_KUBELET_DIRECTORY }: JoiningNodeIdentity,
+  { kubeletDirectory = K0S_KUBELET_DIRECTORY }: JoiningNodeIdentity,
 ): Result<void, AppError> {
   if (token.kubeletDirectory === kubeletDirectory) return ok(undefined);
   const message = `cluster.kubeletDirectory: this node would use ${kubeletDirectory}, but the join token is for a cluster that uses ${token.kubeletDirectory}`;

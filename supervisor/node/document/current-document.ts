@@ -5,6 +5,8 @@ import type { Document } from "../../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../../config/load.ts";
 import type { StoredDocument } from "../../../state/model.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
+import type { InheritedSettings } from "../../../config/inherited.ts";
+import { isSameJson } from "../../../lib/core/canonical-json.ts";
 
 export interface CurrentNodeDocument {
   readonly stored: StoredDocument;
@@ -18,14 +20,16 @@ export interface CurrentNodeDocument {
  * large.
  */
 export function createCurrentDocumentReader(state: NodeStateStore): () => CurrentNodeDocument | undefined {
-  let cached: CurrentNodeDocument | undefined;
+  let cached: (CurrentNodeDocument & { readonly inherited: InheritedSettings }) | undefined;
   return () => {
     const stored = state.baseline.get()?.document ?? state.documents.latest();
     if (stored === undefined) return undefined;
-    if (cached !== undefined && cached.stored.sha256 === stored.sha256) return { ...cached, stored };
+    const inherited = state.baseline.inherited();
+    if (cached?.stored.sha256 === stored.sha256 && isSameJson(cached.inherited, inherited))
+      return { ...cached, stored };
     // Skip time-dependent checks such as certificate expiry. They matter when a document is applied, not for one that
     // is already running.
-    const { document, raw } = parseDocument(stored.text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
-    return document === undefined ? undefined : (cached = { stored, document, raw });
+    const { document, raw } = parseDocument(stored.text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited });
+    return document === undefined ? undefined : (cached = { stored, document, raw, inherited });
   };
 }

@@ -79,12 +79,20 @@ export async function findNodeDocument(input: NodeDocumentLookupOptions): Promis
 export const isDocumentFromApi = ({ documents }: Pick<NodeStateStore, "documents">, sha256: string): boolean =>
   documents.list().some((stored) => stored.sha256 === sha256 && stored.requester.kind !== "document");
 
-/** Parses a document for the API. A CA that is not valid yet is accepted before first boot, which waits for it. */
-export const parseSentDocument = (
+/**
+ * Parses a document for this node, with the values that its cluster has inherited. A CA that is not valid yet is
+ * accepted before first boot, which waits for it.
+ */
+export const parseOwnDocument = (
   { baseline }: Pick<NodeStateStore, "baseline">,
   text: string,
   options: ParseDocumentOptions,
-): ParsedDocument => parseNodeDocument(text, { ...options, allowsFutureCa: baseline.get() === undefined });
+): ParsedDocument =>
+  parseNodeDocument(text, {
+    inherited: baseline.inherited(),
+    ...options,
+    allowsFutureCa: baseline.get() === undefined,
+  });
 
 export interface ApiAccessSettings {
   /** If false, the API daemon does not run and opens no port. */

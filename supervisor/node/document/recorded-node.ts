@@ -19,11 +19,13 @@ import type { AppliedConfigBaseline } from "../../../state/model.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 import { type RenderedFile, findSecretPlaceholderField } from "../../../lib/core/rendered.ts";
 import { listPasswordPlaceholders } from "../../../render/outbound/passwords.ts";
+import type { InheritedSettings } from "../../../config/inherited.ts";
 
 export interface RecordedNodeConfig {
   /** Identifies this record. Results derived from the record stay valid as long as the ID is unchanged. */
   readonly id: string;
   readonly baseline: AppliedConfigBaseline;
+  readonly inherited?: InheritedSettings;
   readonly replaced: readonly ReplacedDisk[];
   /** The manifest stack that was handed over to GitOps, if any. */
   readonly handedOver: string | undefined;

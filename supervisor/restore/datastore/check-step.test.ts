@@ -253,6 +253,7 @@ describe("a joining machine", () => {
     const plain = new Secret("token", createFakeJoinToken(user, ca.certificate, `https://192.0.2.10:${port}`));
     const token = addClusterSettingsToToken(plain, {
       kubeletDirectory: "/var/lib/k0s/kubelet",
+      inherited: {},
       revoked: [],
       restoredAtMs,
     });

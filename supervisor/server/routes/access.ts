@@ -175,6 +175,7 @@ async function handleCreateJoinToken({
   const plain = await createK0sJoinToken(host, { role: body.role, lifetimeMs });
   const settings = {
     kubeletDirectory: kubeletDirectoryOf(document),
+    inherited: services.state.baseline.inherited(),
     revoked: services.state.claim.revoked(),
     restoredAtMs: readLastRestoreTimeMs(services.state.meta),
     needsSecretKey: body.role === "controller" && (await mayHoldEncryptedSecrets(host.files, document)),

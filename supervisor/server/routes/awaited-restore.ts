@@ -6,7 +6,7 @@ import { z } from "zod";
 import { refuseIfStaleControllersReachable } from "../../../api/messages/stale-controllers.ts";
 import type { PrepareRestoreBody, StoredBackupsBody } from "../../../api/restore.ts";
 import type { Document } from "../../../config/document.ts";
-import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../../config/load.ts";
 import { backupManifestSchema } from "../../../lib/archive/model.ts";
 import { type AppError, formatError } from "../../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
@@ -28,6 +28,8 @@ import { readK0sConsentHeader } from "../k0s-consent.ts";
 import { preferSchema } from "./volume-restore.ts";
 import { parseRestoredDocument } from "../../../diff/proposal.ts";
 import { type Finding, hasErrors } from "../../../lib/core/finding.ts";
+import type { InheritedSettings } from "../../../config/inherited.ts";
+import { readBackedUpSettings } from "../../../config/old-defaults.ts";
 
 const documentSchema = z.string().meta({ description: "the document for the first boot" });
 
@@ -54,6 +56,7 @@ const prepareSchema = z.strictObject({
       cluster: true,
       datastore: true,
       encryptedSecrets: true,
+      inherited: true,
       addresses: true,
       controllers: true,
       addons: true,
@@ -133,7 +136,7 @@ export const AWAITED_RESTORE_ROUTES: readonly Route[] = [
     schema: rehearsalSchema,
     limitBytes: 4 * MAX_DOCUMENT_BODY_BYTES,
     async run({ services, body, header }): Promise<RouteResult<"planRehearsal">> {
-      const document = parseFirstDocument(services, body.document);
+      const document = parseFirstDocument(services, body.document, readBackedUpSettings(body.backup));
       if (!document.ok) return document.error;
       const earlier = { backedUp: parseBackupDocument(body.backup), nowMs: services.host.clock.nowMs() };
       const { findings } = parseRestoredDocument(services.config.parse, body.document, earlier);
@@ -144,10 +147,14 @@ export const AWAITED_RESTORE_ROUTES: readonly Route[] = [
   }),
 ];
 
-function parseFirstDocument({ state, config }: ApiServices, text: string): Result<Document, ErrorResponse> {
+function parseFirstDocument(
+  { state }: ApiServices,
+  text: string,
+  inherited?: InheritedSettings,
+): Result<Document, ErrorResponse> {
   if (state.baseline.get() !== undefined)
     return err(problem(409, "the node is in service; use `cctl backup` and `cctl restore`", { reason: "in-service" }));
-  const { document, findings } = config.parse(text, NOW_MS_FOR_APPLIED_DOCUMENT);
+  const { document, findings } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited });
   if (document !== undefined) return ok(document);
   return err(invalidDocumentProblem(findings));
 }
@@ -173,7 +180,7 @@ async function handlePrepare({
 }: RouteContext<PrepareRestoreBody>): Promise<RouteResult<"prepareRestore">> {
   const { meta, operations } = services.state;
   const { backup } = body;
-  const document = parseFirstDocument(services, body.document);
+  const document = parseFirstDocument(services, body.document, readBackedUpSettings(backup));
   if (!document.ok) return document.error;
   const isAwaited = readAwaitedBackup(meta)?.sha256 === backup.sha256;
   // An earlier attempt may have left the data of another cluster, or of another backup.

@@ -83,6 +83,7 @@ function createConfigResponses({ state, config }: ApiServices) {
     sha256: stored.sha256,
     at: new Date(stored.atMs).toISOString(),
     etag,
+    inherited: state.baseline.inherited(),
   };
   let [whole, redacted]: (SuccessResponse<200, ConfigAnswer> | undefined)[] = [];
   return {

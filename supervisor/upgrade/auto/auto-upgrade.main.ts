@@ -3,7 +3,7 @@
  * subcommand runs after that service ends, `finish` is run by corium-upgrade-finish.service, and `grant` by
  * corium-upgrade-grant.service.
  */
-import { parseDocument } from "../../../config/load.ts";
+import { parseOwnDocument } from "../../node/document/own-document.ts";
 import { createRealHost } from "../../../lib/host/real.ts";
 import { type AppError, fail, formatError } from "../../../lib/core/app-error.ts";
 import type { CliCommandHandler } from "../../../lib/core/command.ts";
@@ -50,7 +50,7 @@ async function runSubcommand(
   const ports = { host, paths, state: opened.value, version, signal };
   try {
     if (verb === "stopped") return ok(await cleanUpAfterAutoUpgrade(ports));
-    const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs });
+    const parse = (text: string, nowMs: number) => parseOwnDocument(opened.value, text, { nowMs });
     const upgrades = createUpgradeService({ ...ports, boot, parse });
     if (verb === "finish") return await releaseUpgradeLockAfterTrial({ ...ports, upgrades });
     const booted = await readBootedRelease({ host, boot });
