@@ -142,7 +142,7 @@ function formatDeparture(one: Departure, plan: ClusterPlan, paint: Colorizer): r
     ...formatRestoreComparison({ volumes: describeLastCopies(one, canDrain(plan, one)) }),
     ...(one.erasure ? formatErasurePlan(one.erasure) : []),
     ...formatPlanSection("left behind", describeUnreachableVolumes(one)),
-    ...formatStrandedVolumes(one.volumes ?? []),
+    ...formatStrandedVolumes(one.volumes ?? [], one.erasure?.copies),
   ];
 }
 

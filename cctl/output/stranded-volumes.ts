@@ -25,7 +25,14 @@ function describeCopy({ name, node, copy }: StrandedVolume): string {
 const describePods = ({ name, pods }: StrandedVolume): readonly string[] =>
   pods?.map((pod) => `${pod}, which uses claim ${name}`) ?? [`every pod that uses claim ${name}`];
 
-export const formatStrandedVolumes = (volumes: readonly StrandedVolume[]): readonly string[] => [
-  ...formatPlanSection("copies of the volumes", volumes.map(describeCopy)),
+/** `copied` are the volumes that get a safety copy, so that their earlier copies do not matter. */
+export const formatStrandedVolumes = (
+  volumes: readonly StrandedVolume[],
+  copied: readonly { readonly path: string }[] = [],
+): readonly string[] => [
+  ...formatPlanSection(
+    "copies of the volumes",
+    volumes.filter(({ path }) => copied.every((each) => each.path !== path)).map(describeCopy),
+  ),
   ...formatPlanSection("pods that stay Pending", volumes.flatMap(describePods)),
 ];

@@ -175,8 +175,10 @@ describe("reset with its data disks kept", () => {
 describe("reset with its data disks wiped", () => {
   test("completes the reset and wipes the array even if k0s reset fails", async () => {
     await enableSimulatorFault(machine().shell, "reset-busy");
+    // QEMU discards only whole clusters of its image, so the marker is far from both ends of the file.
     await machine().shell.must(
-      `mkdir -p ${VOLUME}; printf 'orders-of-%s-shop\\n' $(seq 5000 | sed 's/.*/the/') >${VOLUME}/rows; sync`,
+      `mkdir -p ${VOLUME}; pad() { yes | head -c 8M; }
+       { pad; printf 'orders-of-%s-shop\\n' the; pad; } >${VOLUME}/rows; sync`,
     );
     expect(await reset("second", "--wipe-disks")).toContain("`cctl reset --wipe-volumes` erases it");
     const { shell } = await powerOn("third");
@@ -193,8 +195,9 @@ describe("reset with its data disks wiped", () => {
 describe("reset with its volumes wiped", () => {
   test("deletes the volume that --wipe-disks has kept, and leaves none of its blocks on the system disk", async () => {
     // The pattern keeps the marker out of everything but the volume.
-    const countMarkers = "sync; grep -ac 'orders-of-[t]he-shop' $(findmnt -no SOURCE /var | cut -d[ -f1) || true";
-    expect(await machine().shell.must(`head -1 ${VOLUME}/rows`)).toBe("orders-of-the-shop");
+    const countMarkers =
+      "sync; LC_ALL=C grep -azc 'orders-of-[t]he-shop' $(findmnt -no SOURCE /var | cut -d[ -f1) || true";
+    expect(await machine().shell.must(`grep orders ${VOLUME}/rows`)).toBe("orders-of-the-shop");
     expect(await machine().shell.must(countMarkers, BOOT_MS)).not.toBe("0");
     const { hostname } = await readStatus("third");
     const argv = ["reset", "third", "--wipe-volumes", "--confirm", hostname];

@@ -124,6 +124,9 @@ test("a removal copies the volumes that it erases, and a dead machine leaves wit
   site.write(["c1"], head);
   expect((await site.apply("--remove w1 --dry-run")).all).not.toContain("copy the volumes");
   encryptWorker();
+  const { out } = await site.apply("--remove w1 --dry-run");
+  expect(out).toContain("shop/db: copied before it is erased");
+  expect(out).not.toContain("NO COPY");
   copyProblem = "the bucket is full";
   expect((await site.apply("--remove w1 --yes")).err).toContain("nothing was erased");
   expect(site.log.splice(0)).toEqual([`safety copy of ${DB.path}`]);
