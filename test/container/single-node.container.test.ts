@@ -6,6 +6,7 @@ import { createContainerTestLab } from "../../sandbox/container/lab.ts";
 import { registerEtcdBackupCases, registerSqliteBackupCase } from "./single-node/backup.ts";
 import { registerGateCases } from "./single-node/gate.ts";
 import { registerHardwareCases } from "./single-node/hardware.ts";
+import { registerPlainHealthCase } from "./single-node/health.ts";
 import { listHostLinks, registerIsolationCases } from "./single-node/isolation.ts";
 import { registerLogUploadCase } from "./single-node/log-upload.ts";
 import { registerNoGatewayCases } from "./single-node/no-gateway.ts";
@@ -27,6 +28,7 @@ afterAll(() => lab.close());
 
 registerIsolationCases(lab, node, linksBefore);
 registerHardwareCases(lab, node);
+registerPlainHealthCase(node);
 registerNoGatewayCases(node);
 registerLogUploadCase(lab, node);
 // A restore waits for the workload, so it comes before the gate's cases, which leave broken pods behind.
