@@ -6,7 +6,7 @@ import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
 import {
   pendingChangeFromOutcome,
@@ -15,6 +15,7 @@ import {
   waitForApplyPendingOrDone,
   rollBackPendingChange,
 } from "../actions/confirm.ts";
+import { prepareCopyStep } from "../applications/single-apply.ts";
 import { followOperation, sendWriteWithProgress } from "../shell/follow.ts";
 import { formatRecoveryKeyNotice, sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import { ansiColorizer } from "../output/printable.ts";
@@ -67,10 +68,12 @@ export function createUiChangeHandlers(): ChangeHandlers {
       const warnings = answer.warnings.filter(
         ({ code, path }) => !checked.findings.some((own) => own.code === code && own.path === path),
       );
-      const plan: UiApplyPlan = {
-        findings,
-        listing: ansiToStyledLines(formatApplyPlan({ ...answer, warnings }, client.label, ansiColorizer)),
-      };
+      const copies = await prepareCopies({ context, client }, { body, answer });
+      if (!copies.ok) return copies;
+      const text = formatApplyPlan({ ...answer, warnings }, client.label, ansiColorizer) + copies.value.text;
+      const plan: UiApplyPlan = { findings, listing: ansiToStyledLines(text) };
+      if (copies.value.error !== undefined)
+        return ok({ ...plan, blockedReason: `Use \`cctl apply\`: ${formatErrorOnOneLine(copies.value.error)}` });
       if (answer.status === "unchanged") {
         const noPendingChange = await refuseIfChangePending(client);
         return noPendingChange.ok ? ok(plan) : noPendingChange;
@@ -126,10 +129,20 @@ function checkTypedNodeName({ seen: { name } }: UiNodeRequestContext, typed: str
   return fail("declined", `the text you typed does not match the node's name, ${name}; nothing was changed`);
 }
 
+const prepareCopies = (
+  { context, client }: Pick<UiNodeRequestContext, "context" | "client">,
+  { body, answer }: Omit<ShownPlan, "id">,
+) => prepareCopyStep(context, { client, plan: answer }, { text: body.document ?? "", skipsBackup: false });
+
 async function applyShownPlan(
   { context, client }: UiNodeRequestContext,
   { body, answer }: ShownPlan,
 ): Promise<Result<UiApplyResult, AppError>> {
+  const copies = await prepareCopies({ context, client }, { body, answer });
+  if (!copies.ok) return copies;
+  if (copies.value.error !== undefined) return err(copies.value.error);
+  const copied = await copies.value.execute();
+  if (!copied.ok) return copied;
   const write = () =>
     answer.firstBoot !== undefined
       ? sendFirstDocument(client, body, answer)
