@@ -9,7 +9,7 @@ const addon = { name: "a", chart: "oci://r.example.com/a", namespace: "default" 
 const findingsForVersion = (version?: string) =>
   listFindings(makeDocument({ addons: [version === undefined ? addon : { ...addon, version }] }));
 
-test("warns about an add-on without an exact version, which k0s upgrades at every start", () => {
+test("reports an add-on without an exact version, which k0s upgrades at every start", () => {
   for (const version of ["1.2.3", "v1.16.2", "0.0.1-rc.1", "1.2.3+a.b"])
     expect([version, findingsForVersion(version)]).toEqual([version, []]);
   for (const version of [undefined, "1.10", "1", ">=1.2", "*", "~1.2.3", "1.x", "1e3", "latest"]) {

@@ -39,7 +39,7 @@ const isVersionUnset = (version: unknown): boolean =>
   version === undefined || version === null || version === "" || version === "~";
 
 /**
- * Warns about chart fields that k0s would misread and about inexact versions. If `patch` has charts, they replace the
+ * Refuses chart fields that k0s would misread, and inexact versions. If `patch` has charts, they replace the
  * add-ons and the findings point into the patch.
  */
 export function lintHelmCharts(config: unknown, patch: unknown): readonly Finding[] {
@@ -50,7 +50,7 @@ export function lintHelmCharts(config: unknown, patch: unknown): readonly Findin
     if (!isMap(chart)) continue;
     const start = isPatched ? ["k0s", "patch", ...CHARTS, index] : ["addons", index];
     const warn = (key: string, found: Pick<Finding, "code" | "message" | "hint">): void =>
-      void findings.push({ severity: "warning", path: formatDocumentPath([...start, key]), ...found });
+      void findings.push({ severity: "error", path: formatDocumentPath([...start, key]), ...found });
     for (const key of ["name", "chartname", "namespace", "version"]) {
       const value = chart[key];
       if (
@@ -127,8 +127,10 @@ function findInexactVersion(name: string, reference: string, version: string | u
   const what = version === undefined ? "no version" : `no exact version (${version})`;
   const target = (tag ?? digest) === undefined ? "the newest matching version" : "the same chart again";
   return {
-    message: `${what}: each time k0s starts, it upgrades ${name} to ${target}`,
-    hint: EXACT_VERSION.test(tag ?? "") ? `set version: ${tag}` : FULL_VERSION_HINT,
+    message: `${what}: k0s may upgrade ${name} to ${target} whenever it starts`,
+    hint: EXACT_VERSION.test(tag ?? "")
+      ? `set version: ${tag}`
+      : `${FULL_VERSION_HINT}; if the add-on is installed, \`cctl status NODE\` shows its version`,
   };
 }
 

@@ -108,8 +108,8 @@ export const addonsSchema = z
       }),
       version: nonEmptyStringSchema.optional().meta({
         class: "safe",
-        description: "Version of the chart. Default: the latest, checked each time k0s starts.",
-        rule: "the full version as the chart specifies it: 1.10.0, not 1.10; required with a chart file",
+        description: "Version of the chart. An add-on that already runs without one stays at the installed version.",
+        rule: "the full version as the chart specifies it: 1.10.0, not 1.10; required",
         examples: ["v1.21.1"],
       }),
       namespace: dnsLabelSchema.default("default").meta({

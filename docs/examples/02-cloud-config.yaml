@@ -12,7 +12,7 @@ corium:
   addons:
     - name: cert-manager
       chart: jetstack/cert-manager # The format is repository/chart. You declare a repository once for all add-ons.
-      version: v1.21.1 # Without a version, each reinstallation may get a different one.
+      version: v1.21.1
       namespace: cert-manager
       repository:
         name: jetstack

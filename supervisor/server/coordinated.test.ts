@@ -3,7 +3,8 @@ import type { FakeApi } from "../../test/support/fake-api.ts";
 import { fakeApi, operatorCaller } from "../../test/support/fake-api.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 
-const NODE_DOCUMENT = "role: controller\nnode: {name: n2}\naddons: [{name: old, chart: 'oci://r.example.com/old'}]\n";
+const NODE_DOCUMENT =
+  "role: controller\nnode: {name: n2}\naddons: [{name: old, chart: 'oci://r.example.com/old', version: 1.0.0}]\n";
 
 async function apiInService(): Promise<FakeApi> {
   const api = await fakeApi();
@@ -11,7 +12,7 @@ async function apiInService(): Promise<FakeApi> {
   return api;
 }
 
-const blocks = "addons: [{name: ingress, chart: 'oci://r.example.com/ingress'}]\n";
+const blocks = "addons: [{name: ingress, chart: 'oci://r.example.com/ingress', version: 1.0.0}]\n";
 
 describe("POST /v1/config with blocks", () => {
   test("merges the blocks into the node's own document and applies the result", async () => {

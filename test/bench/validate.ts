@@ -32,6 +32,7 @@ raid:
 addons:
   - name: metallb
     chart: oci://registry.example.net/charts/metallb
+    version: 0.14.9
     namespace: metallb-system
     values:
       speaker:

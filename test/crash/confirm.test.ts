@@ -33,7 +33,7 @@ const OLD = document(OLD_CA, "");
 /** The new document adds an add-on whose release is awaited, a stack in a new directory, timers and a new CA. */
 const NEW = document(
   NEW_CA,
-  `addons: [{name: ingress, chart: "oci://r.example.com/ingress"}]
+  `addons: [{name: ingress, chart: "oci://r.example.com/ingress", version: 1.0.0}]
 manifests: [{name: site, files: [{name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}]}]
 upgrades: {automatic: download}
 `,

@@ -81,7 +81,7 @@ function workloads(generator: GeneratorState): PlainMap {
     return {
       name: unique(generator, "addon"),
       ...chart,
-      ...maybe(generator, "version", () => "1.10"),
+      version: pickRandom(generator.draw, ["1.10.0", "v2.0.0-rc.1"]),
       ...(chance(generator)
         ? {}
         : pickRandom<PlainMap>(generator.draw, [
