@@ -70,7 +70,7 @@ export async function openVolumeDestination(
       const listed = await bucket.list(base + prefix, TIMEOUT_MS);
       return listed.ok ? ok(listed.value.map(({ key }) => key.slice(base.length))) : listed;
     },
-    checkNotArchived: (directory) => checkNotArchived(bucket, `${base}${directory}/`),
+    checkNotArchived: (directory) => checkNotArchived(bucket, `${base}${directory}/`, ports.host.random),
     read: (name) => readSmallFile(name, bucket.get(base + name, TIMEOUT_MS)),
     write: (name, content) =>
       bucket.put(
