@@ -57,6 +57,8 @@ export interface BackupStanding {
     /** The files that `k0s.patch` names and Corium does not manage. Absent if there are none. */
     readonly unmanagedFiles?: readonly string[];
   };
+  /** True if neither a bucket nor another node receives the backups, so they would be lost with this node. */
+  readonly isLocalOnly?: boolean;
   /** When the backup after the last good one is due. This time may be in the past. */
   readonly due?: string;
   /** Present if the last backup failed, a backup is overdue or dated in the future, or backups cannot be made. */

@@ -127,7 +127,8 @@ function describeBackups(running: Document, { backup, role }: Document): readonl
   const { length } = usableAgeRecipients(backup.recipients);
   if (length === 0) return ["no backups are made: backup.recipients has no operator key"];
   const { path, s3, receiver } = backup;
-  const destinations = [path, s3 && `the bucket ${s3.bucket}`, receiver && `the node ${receiver.address}`]
+  const local = (s3 ?? receiver) === undefined ? `${path} (on this node only)` : path;
+  const destinations = [local, s3 && `the bucket ${s3.bucket}`, receiver && `the node ${receiver.address}`]
     .filter(Boolean)
     .join(" and ");
   const keys = length === 1 ? "1 key" : `${length} keys`;

@@ -23,7 +23,7 @@ test("reordering a named list or spelling out a default gives the same hash", ()
   expect(hashRenderInputs(inputs({ document: reordered }))).toBe(hashRenderInputs(inputs()));
   const spelt = {
     ...inputs().document,
-    backup: { enabled: false, schedule: "daily", path: "/var/lib/corium/backups", keep: 7 },
+    backup: { enabled: false, schedule: "daily", path: "/var/corium/backups", keep: 7 },
   };
   expect(hashRenderInputs(inputs({ document: spelt }))).toBe(hashRenderInputs(inputs()));
 });

@@ -15,6 +15,8 @@ export interface Document extends DocumentWithDefaults {
   readonly storage: Required<DocumentWithDefaults["storage"]>;
   readonly wireguard: readonly WireguardSpec[];
   readonly links?: readonly NetworkLinkSpec[];
+  /** Set if the node has volumes and the document's own text turns their backups off, which `backup` does not show. */
+  readonly declinesVolumeBackups?: true;
 }
 
 export interface NetworkLinkSpec extends Omit<NonNullable<DocumentWithDefaults["links"]>[number], "gateway"> {

@@ -13,6 +13,7 @@ import { formatDocumentPath, getValueAtPath, type DocumentFieldPath } from "./pa
 import { VALIDATION_RULES } from "./rules/all.ts";
 import type { ValidationRuleContext } from "./rules/rule.ts";
 import { documentSchema, type PartiallyValidDocument, type DocumentBeforeDefaults } from "./schema/root.ts";
+import { declinesVolumeBackups } from "./schema/volume-coverage.ts";
 import { findKeysWithoutValue } from "./schema/empty-keys.ts";
 import { validateAgainstSchema } from "./findings/shape.ts";
 import { findSplitKernelArgs } from "./kernel/split-kernel-args.ts";
@@ -78,9 +79,16 @@ const recentAppliedDocuments = createRecentValuesCache<ParsedDocument>(MAX_CACHE
  * Callers share the result, so they must not change it.
  */
 export function parseDocument(text: string | Uint8Array, options: ParseDocumentOptions): ParsedDocument {
-  const parse = (): ParsedDocument => decodeAndValidate(text, options);
+  const parse = (): ParsedDocument => withVolumeBackupDecision(decodeAndValidate(text, options));
   const isKept = Number.isNaN(options.nowMs) && typeof text === "string" && text.length <= MAX_CACHED_CHARS;
   return isKept ? recentAppliedDocuments(`${JSON.stringify(options)}\n${text}`, parse) : parse();
+}
+
+/** Only the text counts as a decision against volume backups, and no value that the node has from elsewhere. */
+function withVolumeBackupDecision(parsed: ParsedDocument): ParsedDocument {
+  const { document, raw } = parsed;
+  if (document?.volumes === undefined || !declinesVolumeBackups(raw)) return parsed;
+  return { ...parsed, document: { ...document, declinesVolumeBackups: true } };
 }
 
 interface CheckedShape {

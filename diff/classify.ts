@@ -184,6 +184,15 @@ function allowUpgradedVersion(
   return { ...found, changes: found.changes.map(relaxed) };
 }
 
+/** A decision against volume backups changes no other field, but the node must store it, because its health depends on it. */
+function withDecisionChange(found: DocumentFieldChanges, running: Document, proposal: Document): DocumentFieldChanges {
+  const isListed = found.changes.some(({ path }) => /^(?:backup|volumes)\./.test(path));
+  if (isListed || running.declinesVolumeBackups === proposal.declinesVolumeBackups) return found;
+  const path = proposal.backup === undefined ? "backup.enabled" : "backup.volumes.enabled";
+  const sides = proposal.declinesVolumeBackups === true ? { new: false } : { old: false };
+  return { ...found, changes: [...found.changes, { path, class: "host", name: "enabled", ...sides }] };
+}
+
 function allowNewEndpoint(found: DocumentFieldChanges, options: DiffOptions): DocumentFieldChanges {
   const isAllowed = (path: string): boolean =>
     (options.growthChanges !== undefined && isEndpointField(path)) ||
@@ -292,7 +301,10 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const replaced = options.replaced ?? [];
   const before = normalizeReplacedDiskRefs(running, replaced);
   const after = alignEquivalentFields(before, normalizeReplacedDiskRefs(proposal, replaced), options.k0sVersion);
-  const compared = allowTunnels(allowNewEndpoint(diffFields(before, after), options), options);
+  const compared = allowTunnels(
+    allowNewEndpoint(withDecisionChange(diffFields(before, after), before, after), options),
+    options,
+  );
   const found = allowHarmlessRemovals(allowUpgradedVersion(compared, after, options), options);
   const { changes, gone } = found;
   const addresses = options.addresses ?? {};

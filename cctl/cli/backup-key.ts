@@ -30,12 +30,23 @@ export async function readBackupKey({ store, files }: CctlContext, file?: string
   });
 }
 
-/** Returns the backup key from the cctl store, and creates it on first use. */
-export async function readOrCreateBackupKey(context: CctlContext): Promise<Result<Secret, AppError>> {
+/**
+ * Returns the backup key from the cctl store, and creates it on first use. A run without a terminal does not create it,
+ * because a CI job would discard the key with its workspace.
+ */
+export async function readOrCreateBackupKey(
+  context: CctlContext,
+  { isRequested = false } = {},
+): Promise<Result<Secret, AppError>> {
   const { store, io } = context;
   const existing = await store.readKey("backupKey");
   if (!existing.ok) return existing;
   if (existing.value !== undefined) return ok(existing.value);
+  if (io.ask === undefined && !isRequested) {
+    return fail("no-recipients", "you have no backup key, and cctl creates none without a terminal", {
+      hint: `run \`cctl backup key\` on a computer that keeps its files, and copy ${store.path("backupKey")} to a safe place`,
+    });
+  }
   const written = await store.write("backupKey", (await generateAgeIdentity()).reveal(), { isNew: true });
   if (written.ok) {
     io.err(`created your backup key: ${store.path("backupKey")}\n`);

@@ -7,6 +7,8 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { PRUNE_FLAG, readPruneFlag } from "../actions/prune.ts";
+import { KEY_ELSEWHERE_FLAG, readRecipientFlags } from "../actions/recipients.ts";
+import { BACKUP_KEY_FLAG } from "../cli/backup-key.ts";
 import { NO_BACKUP_FLAG } from "../cli/no-backup-flag.ts";
 import { PREFER_FLAG, readPreferFlag } from "../cli/prefer-flag.ts";
 import { formatCommand } from "../cli/suggested-command.ts";
@@ -29,6 +31,7 @@ export const REQUEST_FLAGS: readonly FlagSpec[] = [
   PREFER_FLAG,
   nameFlag("rollback-data", "Also restore this add-on's or stack's volumes from before its change"),
   NO_BACKUP_FLAG,
+  KEY_ELSEWHERE_FLAG,
   { name: "grow", help: "Back up a cluster with one controller, then give it the file's virtual IP" },
   { name: "kubernetes", help: "Allow the next Kubernetes minor version in a restore or a join" },
   VERSION_SKEW_FLAG,
@@ -88,6 +91,7 @@ export function readApplyRequest(
     movesAll: movesAll(args, cluster),
     rollBackData,
     skipsBackup: flags.has(NO_BACKUP_FLAG.name),
+    recipients: { ...readRecipientFlags(args), keyFile: flags.get(BACKUP_KEY_FLAG.name) },
     skip,
     prune: prune.value,
     parallel: parallel.value,

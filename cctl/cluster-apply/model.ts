@@ -26,6 +26,7 @@ import type { FirstTrust, MachineRecord } from "../store/cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import type { K0sChange, K0sConsent } from "../../lib/bundle/k0s-change.ts";
 import type { ExpectedCluster } from "../../api/datastore-disk.ts";
+import type { RecipientOptions } from "../actions/recipients.ts";
 
 /** What the operator asks for, besides the file. Names are in lower case. */
 export interface ApplyRequest {
@@ -37,6 +38,7 @@ export interface ApplyRequest {
   readonly addsStorage: boolean;
   readonly grows: boolean;
   readonly changesTunnels: boolean;
+  readonly recipients?: RecipientOptions;
   readonly remove: ReadonlySet<string>;
   readonly replace: ReadonlySet<string>;
   readonly skip: ReadonlySet<string>;

@@ -35,7 +35,6 @@ import {
 import { listMachineConflicts } from "./plan/conflicts.ts";
 import { describeErasedVolumes, describeLastCopies, describeUnreachableVolumes } from "./plan/departure-volumes.ts";
 import { listStayingControllers } from "./plan/lint.ts";
-import { formatMissingBackup } from "./plan/missing-backup.ts";
 import { canDrain } from "./plan/plan.ts";
 import { changesOnlyStorage } from "./plan/storage.ts";
 import { describeEarlierRestore, describeRestoredState, formatRestore, formatUnusedBackup } from "./restore-output.ts";
@@ -101,7 +100,6 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
     listLeftAlone(plan),
     listDroppedPeers(plan).map((line) => paint(`warning: ${line}`, "yellow")),
     formatUnusedBackup(plan).map((line) => paint(line, "yellow")),
-    isPlanRefused(plan) ? [] : formatMissingBackup(plan).map((line) => paint(line, "yellow")),
     toLines(plan.problems).map((line) => paint(line, "red")),
     isPlanRefused(plan) ? [] : formatSteps(plan),
   ];

@@ -32,6 +32,7 @@ import { JOIN_KUBERNETES_FLAG, readK0sConsent, toK0sConsentHeader } from "../cli
 import { formatK0sChange, formatWorkerK0s } from "../output/k0s-change.ts";
 import { KUBERNETES_UPGRADE_NOTE, UNREPORTED_K0S_WARNING, checkJoinVersion } from "./join-version.ts";
 import { EARLIER_VALUES_HEADER } from "../../diff/proposal.ts";
+import { keepRecipientsOf } from "../actions/recipients.ts";
 
 export const clusterReplaceCommand: CctlCommand = {
   words: ["cluster", "replace"],
@@ -128,9 +129,16 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   if (!together.ok) return together;
   const [via] = members.value.nodes;
   if (via === undefined) throw new Error("no controller was loaded for --via");
+  const completed = keepRecipientsOf(via.text, document.value.text);
+  if (!completed.ok) return completed;
   const client = await createNodeClient(context, next);
   if (!client.ok) return client;
-  const newNode = await checkNewNode(client.value, document.value, tokenName, secrets.value);
+  const newNode = await checkNewNode(
+    client.value,
+    { ...document.value, text: completed.value },
+    tokenName,
+    secrets.value,
+  );
   if (!newNode.ok) return newNode;
   const { role } = newNode.value;
   const consent = readK0sConsent(args);
@@ -179,7 +187,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
     ...newNode.value,
     label,
     client: client.value,
-    text: document.value.text,
+    text: completed.value,
     secrets: secrets.value,
     tokenName,
     headers: { ...toK0sConsentHeader(consent), ...SUCCESSOR_HEADERS },

@@ -27,6 +27,12 @@ import {
   readPruneRequest,
   toPruneFields,
 } from "../actions/prune.ts";
+import {
+  KEY_ELSEWHERE_FLAG,
+  completeRecipientsForNode,
+  keepNodeRecipients,
+  readRecipientFlags,
+} from "../actions/recipients.ts";
 import { sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import {
   type SecretsByName,
@@ -91,6 +97,7 @@ export const applyCommands: readonly CctlCommand[] = [
       secretFlagSpec,
       PRUNE_FLAG,
       NO_BACKUP_FLAG,
+      KEY_ELSEWHERE_FLAG,
       ownPatchFlag,
       tunnelFlag,
       JOIN_KUBERNETES_FLAG,
@@ -131,7 +138,10 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (!explicit.ok) return explicit;
   const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const text = localDocument === undefined ? await fetchPreviousDocument(client.value) : ok(localDocument.value.text);
+  const text =
+    localDocument === undefined
+      ? await fetchPreviousDocument(client.value)
+      : await completeRecipientsForNode(context, client.value, localDocument.value.text, readRecipientFlags(args));
   if (!text.ok) return text;
   const confirmWithin = args.flags.get("confirm-within");
   const body: ApplyBody = {
@@ -327,7 +337,7 @@ async function applySecrets(context: CctlContext, args: ParsedArguments): Promis
 
 async function fetchPreviousDocument(client: NodeClient): Promise<Result<string, AppError>> {
   const answer = await client.get("/v1/config/previous");
-  return answer.ok ? ok(answer.value.json.document) : answer;
+  return answer.ok ? keepNodeRecipients(client, answer.value.json.document) : answer;
 }
 
 async function followAndPrintResult(
@@ -359,10 +369,9 @@ async function diff(context: CctlContext, args: ParsedArguments): Promise<Result
     const isInSync = status.value.json.state === "in-sync";
     return ok(isInSync ? cctlExitCodes.done : cctlExitCodes.notWished);
   }
-  const body: ApplyBody = {
-    document: document.value.text,
-    ...toPermissionFields(args),
-  };
+  const text = await keepNodeRecipients(client.value, document.value.text);
+  if (!text.ok) return text;
+  const body: ApplyBody = { document: text.value, ...toPermissionFields(args) };
   const planned = await client.value.post("/v1/config?dryRun=true", body);
   if (!planned.ok) {
     const error = explainPruneRefusal(planned.error, client.value, { command: formatApplyCommand(args), prune: [] });

@@ -1,4 +1,5 @@
 /** Implements `cctl backup run` for one node, several nodes or the machines of a cluster file. */
+import type { BackupStanding } from "../../api/backup.ts";
 import { type BackupGaps, describeBackupGaps } from "../../api/messages/backup-warnings.ts";
 import type { VolumeBackupAnswer } from "../../api/volume-backup.ts";
 import { type AppError, appError, fail, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
@@ -83,7 +84,7 @@ async function backUpNodes(context: CctlContext, args: ParsedArguments, selected
 }
 
 const NOTHING_SCHEDULED = appError("not-scheduled", "no machine has scheduled backups, so nothing was backed up", {
-  hint: "set backup.enabled: true, and apply the file",
+  hint: "add a backup block to the file, or remove its enabled: false, and apply it",
 });
 
 /** Takes one node at a time, so that the replicas of an application are never paused together. */
@@ -116,10 +117,15 @@ async function backUpInTurn(
   return fail(deciding.error.code, `failed to back up ${formatLabels(failures.map(({ node }) => node))}`, { details });
 }
 
-async function readBackupGaps(client: NodeClient, name: string): Promise<BackupGaps> {
+/** Prints where the new backup is and what it lacks, and returns the latter. */
+async function reportStoredBackup(context: CctlContext, client: NodeClient, name: string): Promise<BackupGaps> {
   const status = await client.get("/v1/node");
-  const good = status.ok ? status.value.json.backup?.good : undefined;
-  return good?.name === name ? { notRunning: good.notRunning, unmanagedFiles: good.unmanagedFiles } : {};
+  const { good, isLocalOnly }: Partial<BackupStanding> = (status.ok ? status.value.json.backup : undefined) ?? {};
+  const where = isLocalOnly === true ? ", on this node only" : "";
+  printIfText(context, `backup ${escapeControlChars(name)} was stored and verified by reading it back${where}\n`);
+  const gaps = good?.name === name ? { notRunning: good.notRunning, unmanagedFiles: good.unmanagedFiles } : {};
+  for (const warning of describeBackupGaps(gaps)) printIfText(context, `warning: ${escapeControlChars(warning)}\n`);
+  return gaps;
 }
 
 /** Backs up the control plane and then the volumes. A failure of one does not prevent the other. */
@@ -128,10 +134,7 @@ async function backUpNode(context: CctlContext, node: string): Promise<BackupOut
   if (!client.ok) return { error: client.error };
   const name = await createBackup(context, client.value, { scheduled: true });
   if (!name.ok && (context.io.signal.aborted || name.error.code === "unreachable")) return { error: name.error };
-  if (name.ok)
-    printIfText(context, `backup ${escapeControlChars(name.value)} was stored and verified by reading it back\n`);
-  const gaps = name.ok ? await readBackupGaps(client.value, name.value) : {};
-  for (const warning of describeBackupGaps(gaps)) printIfText(context, `warning: ${escapeControlChars(warning)}\n`);
+  const gaps = name.ok ? await reportStoredBackup(context, client.value, name.value) : {};
   const copied = await backUpVolumesIfScheduled(context, client.value);
   if (copied?.ok === true) printIfText(context, formatVolumeTable(copied.value, context.clock.nowMs()));
   const volumes: BackupOutcome = copied?.ok === true ? { volumes: copied.value.volumes } : { error: copied?.error };

@@ -101,7 +101,7 @@ export const backupCommands: readonly CctlCommand[] = [
 ];
 
 async function printKey(context: CctlContext): CommandResult {
-  const key = await readOrCreateBackupKey(context);
+  const key = await readOrCreateBackupKey(context, { isRequested: true });
   const recipients = key.ok ? await deriveAgeRecipients(key.value) : key;
   if (!recipients.ok) return recipients;
   return printOutcome(

@@ -9,6 +9,7 @@ import { readValidatedDocument } from "../cli/document-file.ts";
 import { addVolumeRecoveryKeys } from "../actions/volume-recovery-keys.ts";
 import type { NodeClient } from "../client/client.ts";
 import { runNodeChange } from "../shell/change.ts";
+import { keepNodeRecipients } from "../actions/recipients.ts";
 
 export const diskAddCommand: CctlCommand = {
   words: ["disk", "add"],
@@ -31,10 +32,12 @@ export const diskAddCommand: CctlCommand = {
     if (file === undefined) return fail("usage", "disk add requires --file FILE");
     const document = await readValidatedDocument(context, file, "node in service");
     if (!document.ok) return document;
-    const body = { document: document.value.text, ...(args.flags.has("wipe-own") ? { wipeOwn: true } : {}) };
     let node: NodeClient | undefined;
-    const added = await runNodeChange(context, args, async (client) =>
-      describePlanWithId(client, args, {
+    const added = await runNodeChange(context, args, async (client) => {
+      const text = await keepNodeRecipients(client, document.value.text);
+      if (!text.ok) return text;
+      const body = { document: text.value, ...(args.flags.has("wipe-own") ? { wipeOwn: true } : {}) };
+      return describePlanWithId(client, args, {
         planned: await client.post("/v1/disks/add?dryRun=true", body),
         start(confirmation) {
           node = client;
@@ -45,8 +48,8 @@ export const diskAddCommand: CctlCommand = {
           ...warnings.map(({ path, message }) => `warning: ${path}: ${message}`),
           ...disks,
         ],
-      }),
-    );
+      });
+    });
     if (added.ok && node !== undefined) await addVolumeRecoveryKeys(context, node, document.value.document);
     return added;
   },

@@ -21,6 +21,7 @@ import { readValidatedDocument } from "../cli/document-file.ts";
 import { printResponse } from "../shell/print-response.ts";
 import { obtainVerifiedFingerprint } from "../shell/fingerprint.ts";
 import { pinAndNameNode } from "../nodes/naming.ts";
+import { KEY_ELSEWHERE_FLAG, completeRecipients, readRecipientFlags } from "../actions/recipients.ts";
 import { requestsEncryption, sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import { type PinnedNode, formatNodeNameAndAddress, stripNodeNameFromError } from "../store/pins.ts";
 import { readNodeSelector } from "../store/store.ts";
@@ -52,6 +53,7 @@ export const enrollCommand: CctlCommand = {
     { name: "config", value: "FILE", help: "Send the document in FILE to the node (- for standard input)" },
     { name: "file", short: "f", value: "FILE", help: "Send the document in FILE (same as --config)" },
     secretFlagSpec,
+    KEY_ELSEWHERE_FLAG,
     {
       name: "name",
       value: "NAME",
@@ -81,6 +83,8 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (expectedFingerprint !== undefined && !isFingerprint(expectedFingerprint)) {
     return fail("usage", `invalid fingerprint '${expectedFingerprint}': expected SHA256: followed by 43 characters`);
   }
+  const text = document && (await completeRecipients(context, document.value, readRecipientFlags(args)));
+  if (text?.ok === false) return text;
 
   const agreed = await confirmWipeOwn(context, args);
   if (!agreed.ok) return agreed;
@@ -91,7 +95,7 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
     fingerprint: fingerprint.value,
     operatorCa: authority.value,
     code: args.flags.get("code"),
-    document: document?.value.text,
+    document: text?.value,
     secrets: secrets.value,
     wipesOwn: args.flags.has("wipe-own"),
     isPatchAcknowledged: args.flags.has("own-patch"),

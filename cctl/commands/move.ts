@@ -19,6 +19,7 @@ import { formatEscapedLines } from "../output/printable.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 import { addressAfterMove } from "../actions/move-address.ts";
 import { runChange } from "../shell/change.ts";
+import { keepNodeRecipients } from "../actions/recipients.ts";
 
 export const clusterMoveCommand: CctlCommand = {
   words: ["cluster", "move"],
@@ -103,7 +104,7 @@ async function loadDocumentText(
     return config.ok ? ok(config.value.json.document) : config;
   }
   const read = await readValidatedDocument(context, file, "node in service");
-  return read.ok ? ok(read.value.text) : read;
+  return read.ok ? keepNodeRecipients(client, read.value.text) : read;
 }
 
 /**

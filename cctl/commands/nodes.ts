@@ -20,7 +20,7 @@ import { formatBackupAge } from "../output/backup.ts";
 import { summarizeImage } from "../output/image-age.ts";
 import { identifyAndRememberSites, indexStatuses } from "../sites/identify.ts";
 import type { SiteMember } from "../sites/model.ts";
-import { findLastBackupMs, groupBySite, rankNodeTrouble } from "../sites/select.ts";
+import { findLastBackupMs, groupBySite, hasOnlyLocalBackups, rankNodeTrouble } from "../sites/select.ts";
 import { withNodeListReadOnce } from "../store/store.ts";
 
 export const knownNodeCommands: readonly CctlCommand[] = [
@@ -75,7 +75,7 @@ async function list(context: CctlContext): Promise<Result<number, AppError>> {
     ...(status.ok ? { status: status.value.node } : { error: status.error }),
   }));
   const rows = groupBySite(members, rankNodeTrouble).flatMap((group) => {
-    const backupAge = formatBackupAge(findLastBackupMs(group), context.clock.nowMs());
+    const backupAge = formatBackupAge(findLastBackupMs(group), context.clock.nowMs(), hasOnlyLocalBackups(group));
     return group.map((member) => rowOf(member, backupAge));
   });
   const headers = ["NAME", "ADDRESS", "ROLE", "CLUSTER", "PHASE", "RELEASE", "IMAGE", "CONFIG", "BACKUP", "HEALTH"];

@@ -23,6 +23,7 @@ import { mapConcurrently } from "../nodes/many-nodes.ts";
 import type { NodeStatusResult } from "../nodes/query-nodes.ts";
 import { findChangedSecretWarnings } from "../output/plan.ts";
 import { canRunPods, listNotInForce } from "./health.ts";
+import { keepClusterRecipients } from "./recipients.ts";
 import { fillHiddenValues } from "./hidden-values.ts";
 import { type RenderedDocument, type SeenMachine, findRunningMesh, renderClusterDocuments } from "./render.ts";
 import { migrateOldDefaults } from "../../config/old-defaults.ts";
@@ -150,7 +151,9 @@ function renderForComparison(
   });
   const absent = unlisted.ok ? [...unlisted.value, ...skipped] : undefined;
   const site = { cluster, record: { get: () => record } };
-  return renderClusterDocuments(site, machines, { founder: undefined, meshKeys, skipped, absent, leaving: [] });
+  const facts = { founder: undefined, meshKeys, skipped, absent, leaving: [] };
+  const rendered = renderClusterDocuments(site, machines, facts);
+  return rendered.ok ? keepClusterRecipients(rendered.value) : rendered;
 }
 
 function listChangedPaths({ current, document, status }: ComparedMachine & RenderedDocument): readonly string[] {

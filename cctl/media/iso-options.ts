@@ -14,6 +14,8 @@ import { formatRecoveryKeyWarning, waitsForRecoveryKey } from "./iso-summary.ts"
 import { findDocumentSourceArg, validateMediaKernelArgs } from "./kernel-args.ts";
 import type { IsoAdditions, IsoDocument } from "./model.ts";
 import { readStoreOperatorCa } from "./overlay.ts";
+import { lacksRecipients } from "../../config/edit/with-recipients.ts";
+import { completeRecipients } from "../actions/recipients.ts";
 
 export async function readIsoAdditions(
   context: CctlContext,
@@ -53,7 +55,12 @@ async function readIsoDocument(
   if (!read.ok) return read;
   const secrets = await readSecretFlagsAndCharts(context, args, read.value);
   if (!secrets.ok) return secrets;
-  const { text, secretFiles } = read.value;
+  // An unattended node has nobody else to get a key from.
+  const completed = lacksRecipients(read.value.text)
+    ? await completeRecipients(context, read.value, {})
+    : ok(read.value.text);
+  if (!completed.ok) return completed;
+  const [text, { secretFiles }] = [completed.value, read.value];
   for (const { name } of secretFiles.filter((each) => !Object.hasOwn(secrets.value, each.name))) {
     context.io.err(
       `cctl: warning: the document references ${secretFilePath(name)}, which will not be on the ISO\n  hint: pass --secret ${name}=FILE, or send the secret to each node with cctl apply\n`,

@@ -41,10 +41,11 @@ export function formatBackupManifest(manifest: BackupManifest): string {
 }
 
 /** Formats the backup row of `cctl status`. Backup problems appear among the health checks instead. */
-export function formatBackupStatus({ schedule, good, due }: BackupStanding): string {
+export function formatBackupStatus({ schedule, good, due, isLocalOnly }: BackupStanding): string {
   const last =
     good === undefined ? "none yet" : `last ${formatTimestamp(Date.parse(good.at))} (${formatSize(good.sizeBytes)})`;
-  return escapeControlChars([schedule, last, ...formatDue(schedule, due)].join(", "));
+  const where = isLocalOnly === true ? ["on this node only"] : [];
+  return escapeControlChars([schedule, last, ...where, ...formatDue(schedule, due)].join(", "));
 }
 
 /** Formats the backup row of a worker, which backs up only its volumes. */
@@ -57,8 +58,9 @@ const formatDue = (schedule: string, due: string | undefined): readonly string[]
 const CLOCK_TOLERANCE_MS = 300_000;
 
 /** Formats the age of a site's last backup. A wrong clock must not make an old backup look new. */
-export function formatBackupAge(atMs: number | null | undefined, nowMs: number): string {
+export function formatBackupAge(atMs: number | null | undefined, nowMs: number, isLocalOnly = false): string {
   if (atMs === undefined) return "unknown";
   if (atMs === null) return "none";
-  return atMs > nowMs + CLOCK_TOLERANCE_MS ? "future-dated" : formatShortDuration(Math.max(0, nowMs - atMs) / 1000);
+  if (atMs > nowMs + CLOCK_TOLERANCE_MS) return "future-dated";
+  return formatShortDuration(Math.max(0, nowMs - atMs) / 1000) + (isLocalOnly ? ",local" : "");
 }

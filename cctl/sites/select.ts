@@ -61,3 +61,9 @@ export function findLastBackupMs(members: readonly SiteMember[]): number | null 
   // These controllers may be of several clusters, so one's backup must not stand for another's.
   return times.length === controllers.length ? Math.min(...times) : undefined;
 }
+
+/** Returns true if every controller that has a good backup keeps it on its own disk and nowhere else. */
+export function hasOnlyLocalBackups(members: readonly SiteMember[]): boolean {
+  const backups = members.flatMap(({ node }) => (node?.backup?.good === undefined ? [] : node.backup));
+  return backups.length > 0 && backups.every(({ isLocalOnly }) => isLocalOnly === true);
+}

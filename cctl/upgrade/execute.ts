@@ -5,7 +5,7 @@ import { executePhases, firstFailureToResult } from "../engine/execute.ts";
 import { type NodeLoop, forEachNode } from "../engine/for-each-node.ts";
 import { drainNodes } from "../engine/members.ts";
 import type { Run } from "../engine/run.ts";
-import { prepareUpgradeBackupOptions, reportPreUpgradeBackup, withoutPreUpgradeBackup } from "./backup.ts";
+import { prepareUpgradeBackupOptions, savePreUpgradeBackup, withoutPreUpgradeBackup } from "./backup.ts";
 import {
   type UpgradeCluster,
   acquireUpgradeLease,
@@ -112,7 +112,7 @@ async function upgradeTogether(
     const outcome = booted.ok ? "good" : upgradeOutcomeFromError(booted.error);
     progress.outcomes.set(node.label, outcome);
     const result = booted.ok && cluster !== undefined ? await removeUpgradeCordons(run, [node]) : booted;
-    if (makesBackup(node) && outcome !== "unknown") await reportPreUpgradeBackup(context, node);
+    if (makesBackup(node) && outcome !== "unknown") await savePreUpgradeBackup(context, node);
     return result;
   };
   return onAll({ quorumRetry: { retryForMs: RECOVERY_TIMEOUT_MS }, work: reboot });

@@ -35,7 +35,7 @@ export function formatUpgradeRolloutPlan(
     return `${plans.join("")}the release is only staged: nothing restarts until you start the upgrade\n`;
   const backups = backupNodes.map(
     ({ status, plan }) =>
-      `${status.hostname} first creates a backup in ${plan.backupFolder}, encrypted to your key and any keys in its document`,
+      `${status.hostname} first creates a backup in ${plan.backupFolder}, encrypted to your key and any keys in its document; it is then saved to the current directory`,
   );
   if (backupNodes.length === 0 && order.some(({ plan }) => plan.backupFolder !== undefined)) {
     const reason =

@@ -24,6 +24,7 @@ import type { ClusterFile, ClusterMachine, ClusterMesh, MachineEntry } from "./m
 import { getTree, getTreeValue, type MapTree, readTree, toTree, type Tree } from "./tree.ts";
 import { formatWrittenDocument, writeTree } from "./write.ts";
 import type { InheritedSettings } from "../inherited.ts";
+import { withoutDefaultWorkerBackup } from "./worker-backup.ts";
 
 export { JOIN_TOKEN_SECRET, VRRP_SECRET } from "./generate.ts";
 
@@ -104,6 +105,10 @@ export function renderMachineDocuments(
   );
   const withDefaults = (machine: ClusterMachine): ClusterMachine =>
     isFirewallDefault && !inheriting.has(machine.name) ? withDefaultFirewall(machine) : machine;
+  const inheritsNoCopies = ({ name }: MachineEntry): boolean =>
+    facts.machines.get(name)?.inherited?.["backup.volumes"] !== undefined;
+  const withInheritedBackup = (machine: ClusterMachine): ClusterMachine =>
+    [machine, ...controllers].some(inheritsNoCopies) ? withoutDefaultWorkerBackup(machine) : machine;
   const members = machines.map(withDefaults).some(hasFirewall) ? byName : [];
   const sources = new Map(members.map((machine) => [machine, listMachineSourceAddresses(machine, hostOf(machine))]));
   const memberAddresses = [...sources.values()].flat();
@@ -123,7 +128,7 @@ export function renderMachineDocuments(
     if (!unicastPeers.ok) return unicastPeers;
     const others = peers.filter(({ name }) => name !== machine.name);
     const meshAddress = addresses.value.get(machine.name);
-    const document = completeDocument(withDefaults(machine), {
+    const document = completeDocument(withInheritedBackup(withDefaults(machine)), {
       isFounder:
         machine.name === founder && isControllerMachine(machine) && facts.machines.get(founder)?.hasJoin !== true,
       current: current.get(machine.name),

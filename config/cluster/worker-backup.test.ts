@@ -1,4 +1,8 @@
 import { expect, test } from "bun:test";
+import { unwrap } from "../../test/support/unwrap.ts";
+import type { InheritedSettings } from "../inherited.ts";
+import { parseClusterFile } from "./load.ts";
+import { renderMachineDocuments } from "./render.ts";
 import { EMPTY_MAP, getTreeValue, type MapTree, toTree } from "./tree.ts";
 import { withWorkerBackup } from "./worker-backup.ts";
 
@@ -30,4 +34,22 @@ test("a worker with volumes inherits the bucket, and nothing if there is no dest
 test("a worker with volumes inherits the decision against copies, without the bucket", () => {
   expect(inheritWithVolumes({ enabled: false, s3 })).toEqual({ enabled: false });
   expect(inheritWithVolumes({ s3, volumes: { enabled: false } })).toEqual({ volumes: { enabled: false } });
+});
+
+test("a worker gets no bucket while its controllers inherit that volumes are not copied", () => {
+  const renderWorker = (backup: object, inherited: InheritedSettings): string => {
+    const bucket = { ...s3, accessKeyId: "id", secretAccessKey: "key" };
+    const all = { cluster: { endpoint: "192.0.2.11" }, volumes: {}, backup: { s3: bucket, ...backup } };
+    const machines = [
+      { name: "c1", role: "controller", address: "192.0.2.11" },
+      { name: "w1", role: "worker", address: "192.0.2.21" },
+    ];
+    const { cluster } = parseClusterFile(JSON.stringify({ all, machines }), { nowMs: 0 });
+    const facts = { founder: "c1", machines: new Map([["c1", { inherited }]]) };
+    return unwrap(renderMachineDocuments(cluster!, facts))[1]?.text ?? "";
+  };
+  const inherited = { "backup.volumes": { enabled: false } };
+  expect(renderWorker({}, {})).toContain("secretAccessKey");
+  expect(renderWorker({}, inherited)).not.toContain("backup");
+  expect(renderWorker({ volumes: { enabled: true } }, inherited)).toContain("secretAccessKey");
 });

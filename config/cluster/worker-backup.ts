@@ -1,6 +1,7 @@
 import { copiesVolumes, declinesVolumeBackups } from "../schema/volume-coverage.ts";
 import { mergeBlocks } from "./merge.ts";
-import { EMPTY_MAP, getTree, type MapTree, toPlainValue, withTree } from "./tree.ts";
+import type { MachineEntry } from "./model.ts";
+import { EMPTY_MAP, getTree, getTreeValue, type MapTree, toPlainValue, withTree } from "./tree.ts";
 
 const onlyBackup = (block: MapTree): MapTree => withTree(EMPTY_MAP, ["backup"], block.entries.get("backup"));
 
@@ -22,4 +23,15 @@ export function withWorkerBackup(fields: MapTree, all: MapTree, overlays: readon
   const unused = ["path", "receiver", ...(usesBucket ? [] : ["s3"])];
   const inherited = unused.reduce((block, field) => withTree(block, ["backup", field], undefined), all);
   return withTree(fields, ["backup"], getTree(mergeInto(inherited), "backup"));
+}
+
+/**
+ * Takes `backup` from a worker that has it only because volumes are copied by default. In a cluster that has inherited
+ * the opposite, the worker must neither start to copy nor get the bucket's key.
+ */
+export function withoutDefaultWorkerBackup<M extends MachineEntry>(machine: M): M {
+  const { role, fields } = machine;
+  const isNamed =
+    getTree(fields, "backup", "volumes") !== undefined || getTreeValue(fields, "backup", "enabled") === false;
+  return role !== "worker" || isNamed ? machine : { ...machine, fields: withTree(fields, ["backup"], undefined) };
 }

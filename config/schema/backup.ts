@@ -137,6 +137,15 @@ const receiver = z
     examples: [{ address: "192.0.2.12", fingerprint: FINGERPRINT_EXAMPLE }],
   });
 
+export const DEFAULT_BACKUP_DIRECTORY = "/var/corium/backups";
+/** The default up to release 0.2. It is on the small state partition, unless a disk is mounted there. */
+export const STATE_BACKUP_DIRECTORY = "/var/lib/corium/backups";
+
+const mountsDiskAt = (document: object, point: string): boolean =>
+  ["disks", "raid", "luks"]
+    .flatMap((list) => getValueAtPath(document, [list]))
+    .some((entry) => getValueAtPath(entry, ["mountPoint"]) === point);
+
 const backupFields = z.strictObject({
   enabled: z
     .boolean()
@@ -164,10 +173,11 @@ const backupFields = z.strictObject({
     rule: "an OnCalendar expression (systemd.time(7)), not cron syntax",
     examples: ["*-*-* 01:30:00 America/Los_Angeles"],
   }),
-  path: absolutePathSchema.default("/var/lib/corium/backups").meta({
+  path: absolutePathSchema.default(DEFAULT_BACKUP_DIRECTORY).meta({
     class: "host",
-    description:
-      "Directory for backups on this node. The default is on the state partition, which has little free space.",
+    normal: (path: string | undefined, document: object) =>
+      path ?? (mountsDiskAt(document, STATE_BACKUP_DIRECTORY) ? STATE_BACKUP_DIRECTORY : undefined),
+    description: `Directory for backups on this node. The default is on the data partition, or ${STATE_BACKUP_DIRECTORY} if a disk is mounted there.`,
     rule: "an absolute path",
     examples: ["/srv/data/backups"],
   }),

@@ -36,3 +36,13 @@ test("a worker that already runs an empty backup block keeps its document", () =
   const { document } = parseDocument(`${WORKER}\nbackup: {}\n`, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   expect([document?.role, document?.backup]).toEqual(["worker", undefined]);
 });
+
+test("only the text decides against copies, and an inherited value does not", () => {
+  const parse = (more: string) =>
+    parseDocument(`role: single\nvolumes: {}\nbackup: {${bucket()}${more}}`, {
+      nowMs: NOW_MS_FOR_APPLIED_DOCUMENT,
+      inherited: { "backup.volumes": { enabled: false } },
+    }).document;
+  expect([parse("")?.backup?.volumes, parse("")?.declinesVolumeBackups]).toEqual([undefined, undefined]);
+  expect(parse(", volumes: {enabled: false}")?.declinesVolumeBackups).toBe(true);
+});

@@ -9,7 +9,7 @@ const SENDERS = [{ name: "n2", fingerprint: `SHA256:${"A".repeat(43)}` }];
 test("names the disk of each path, and the disk that a mistyped path misses", () => {
   const document = buildNodeDocument({
     ...VOLUMES_ON_DISK,
-    backup: { ...BACKUP, volumes: { path: "/srv/date/copies" } },
+    backup: { ...BACKUP, path: "/var/lib/corium/backups", volumes: { path: "/srv/date/copies" } },
     backupStore: { senders: SENDERS, path: "/data/received" },
   });
   expect(describeDataLocations(document)).toEqual([

@@ -2,6 +2,11 @@
 
 /** The age public key used in the examples. Nobody has its private key, so Corium never encrypts to it. */
 export const EXAMPLE_AGE_RECIPIENT = "age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a";
+/** The keys that the manual shows or has shown. The second is from the manual of age. */
+export const EXAMPLE_AGE_RECIPIENTS: readonly string[] = [
+  EXAMPLE_AGE_RECIPIENT,
+  "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p",
+];
 export const MAX_AGE_RECIPIENTS = 32;
 
 const BECH32_ALPHABET = "qpzry9x8gf2tvdw0s3jn54khce6mua7l";
@@ -50,6 +55,6 @@ export function findAgeIdentityProblem(identity: string): string | undefined {
     : `its checksum does not match; character ${AGE_IDENTITY_PREFIX.length + wrongAt + 1} is probably mistyped`;
 }
 
-/** Returns the recipients without duplicates and without the example key, which cannot decrypt anything. */
+/** Returns the recipients without duplicates and without the example keys, whose private keys no operator has. */
 export const usableAgeRecipients = (recipients: readonly string[] = []): readonly string[] =>
-  [...new Set(recipients)].filter((recipient) => recipient !== EXAMPLE_AGE_RECIPIENT);
+  [...new Set(recipients)].filter((recipient) => !EXAMPLE_AGE_RECIPIENTS.includes(recipient));

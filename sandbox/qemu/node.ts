@@ -116,6 +116,7 @@ export async function createTestCctlUser({
     return result.exitCode === 0 ? (JSON.parse(result.stdout) as NodeAnswer) : undefined;
   };
   await must(["pki", "init", "--name", "tester"]);
+  await must(["backup", "key"]);
   return {
     directory,
     launch,

@@ -40,6 +40,7 @@ export function renderDevClusterFile(machines: readonly DevClusterMachine[]): st
     "all: # Settings for every machine.",
     `  cluster: { name: ${DEV_CLUSTER_NAME}${endpoint} }`,
     "  volumes: {} # Volume claims get directories on the node.",
+    "  backup: { enabled: false } # A real site names a bucket here.",
     "  node: { kubelet: { eviction: { disk: 1% } } } # The nodes share this computer's disk.",
     "machines: # Each address is a port that is forwarded to a container.",
     ...machines.map(({ name, role, address }) => `  - { name: ${name}, role: ${role}, address: "${address}" }`),

@@ -29,6 +29,7 @@ import { readDataGeneration } from "../../state/restored.ts";
 import type { OperationHandle } from "../../state/runner.ts";
 import { createCurrentDocumentReader } from "../node/document/current-document.ts";
 import { findBackupFence } from "../node/lifecycle/fence-file.ts";
+import { findFormerBackupDirectory, moveFormerBackupsOrWarn } from "./former-directory.ts";
 import { collectBackupContent, type PreBackupMetadata } from "./gather.ts";
 import { checkBackupStagingSpace } from "./check-space.ts";
 import {
@@ -111,7 +112,7 @@ export async function planBackup(
   if (fence !== undefined) return err(fence);
   if (isScheduled && backup === undefined) {
     return fail("not-scheduled", "scheduled backups are not enabled in the document", {
-      hint: "set backup.enabled: true",
+      hint: "add a backup block to the document, or remove its enabled: false",
     });
   }
   const recipients = usableAgeRecipients([...(backup?.recipients ?? []), ...(options.recipients ?? [])]);
@@ -156,7 +157,8 @@ async function listEarlierBackups(
   const directories = [ON_DEMAND_BACKUP_DIR, ...(document.backup === undefined ? [] : [document.backup.path])]
     .filter((directory) => !places.some(({ name }) => name === directory))
     .map((directory) => createDirectoryBackupDestination(ports, document, directory));
-  const listed = await Promise.all([...places, ...directories].map((destination) => destination.list()));
+  const former = await findFormerBackupDirectory(ports, document);
+  const listed = await Promise.all([...places, ...directories, ...former].map((destination) => destination.list()));
   return listed.flatMap((each) => (each.ok ? each.value : []));
 }
 
@@ -165,6 +167,7 @@ export async function executeBackupPlan(
   run: Pick<OperationHandle, "step">,
   plan: BackupPlan,
 ): Promise<Result<CreatedBackup, AppError>> {
+  if (plan.isScheduled) await moveFormerBackupsOrWarn(ports);
   const created = await createAndCleanUp(ports, run, plan);
   if (!plan.isScheduled) return created;
   if (created.ok) {

@@ -59,5 +59,5 @@ export interface BackupDestination {
 
 export const NO_BACKUP_KEY_ERROR = {
   message: "cannot create a backup: no encryption key is configured",
-  hint: "add the public key from `cctl backup key` to backup.recipients, replacing the example key if it is there",
+  hint: "run `cctl backup key`, remove backup.recipients from the file and apply it, so that cctl supplies your key",
 } as const;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { EXAMPLE_AGE_RECIPIENT } from "../../config/values/age-key.ts";
+import { EXAMPLE_AGE_RECIPIENTS } from "../../config/values/age-key.ts";
 import { K0S_BACKUP_UNIT } from "../../k0s/backup.ts";
 import { createBackupTestNode, DAY_MS } from "../../test/support/fake-backups.ts";
 import { advanceClock, createNode, readBackupStatus, runNextDay } from "../../test/support/scheduled-backups.ts";
@@ -23,7 +23,7 @@ describe("the backup status", () => {
   test("reports a missed backup two hours after it was due, including the first one", async () => {
     const node = createNode();
     advanceClock(node, DAY_MS + 2 * 3_600_000);
-    expect(await readBackupStatus(node)).toEqual({ schedule: "daily", due: "2026-01-02T00:00:00Z" });
+    expect(await readBackupStatus(node)).toEqual({ schedule: "daily", isLocalOnly: true, due: "2026-01-02T00:00:00Z" });
     advanceClock(node, 1);
     expect((await readBackupStatus(node))?.problem).toStartWith(
       "the backup due at 2026-01-02T00:00:00Z was not created",
@@ -59,13 +59,11 @@ describe("the backup status", () => {
     expect(await readBackupStatus(node)).not.toHaveProperty("problem");
   });
 
-  test.each(["", `, recipients: [${EXAMPLE_AGE_RECIPIENT}]`])(
+  test.each(["", ...EXAMPLE_AGE_RECIPIENTS.map((key) => `, recipients: [${key}]`)])(
     "reports that there is no usable encryption key%s",
     async (extraYaml) => {
       const node = createBackupTestNode(`role: single\nbackup: {enabled: true${extraYaml}}\n`);
-      expect((await readBackupStatus(node))?.problem).toMatch(
-        /no encryption key is configured; add the public key from `cctl backup key`/,
-      );
+      expect((await readBackupStatus(node))?.problem).toMatch(/no encryption key is configured; run `cctl backup key`/);
       expect(await runNextDay(node)).toContain("no encryption key is configured");
     },
   );

@@ -66,9 +66,9 @@ export function createBackupStatusReader(ports: BackupStatusDependencies) {
   return async (document: Document | undefined): Promise<BackupReport | undefined> => {
     const baseline = state.baseline.get();
     if (document?.backup === undefined || document.role === "worker" || baseline === undefined) return undefined;
-    const { schedule, recipients } = document.backup;
+    const { schedule, recipients, s3, receiver } = document.backup;
     const { good, failed } = readScheduledBackupRecord(state);
-    const status = { schedule, ...(good && { good }) };
+    const status = { schedule, ...(good && { good }), ...((s3 ?? receiver) === undefined && { isLocalOnly: true }) };
     if (usableAgeRecipients(recipients).length === 0) {
       return toReport(status, {
         code: "backup-missed",

@@ -16,16 +16,22 @@ import {
   createOnDemandBackupDestination,
   createScheduledBackupDestinations,
 } from "./destinations.ts";
+import { findFormerBackupDirectory } from "./former-directory.ts";
 import { hasBackupStore, openReceivedBackupDirectory, listReceivedBackupDirectories } from "./store.ts";
 
 /** Returns the node's own destinations, nearest first, or only the given sender's directory. */
-function selectDestinations(
+async function selectDestinations(
   ports: BackupDependencies,
   document: Document,
   sender?: string,
-): readonly BackupDestination[] {
-  if (sender === undefined)
-    return [createOnDemandBackupDestination(ports, document), ...createScheduledBackupDestinations(ports, document)];
+): Promise<readonly BackupDestination[]> {
+  if (sender === undefined) {
+    return [
+      createOnDemandBackupDestination(ports, document),
+      ...(await findFormerBackupDirectory(ports, document)),
+      ...createScheduledBackupDestinations(ports, document),
+    ];
+  }
   return hasBackupStore(document) && isDnsLabel(sender) ? [openReceivedBackupDirectory(ports, document, sender)] : [];
 }
 
@@ -46,7 +52,7 @@ export async function listDestination(destination: BackupDestination): Promise<B
 /** An older cctl fetches the first backup of the list, so the node's own cluster comes first. */
 export async function listStoredBackups(ports: BackupDependencies, document: Document): Promise<BackupsAnswer> {
   const others = hasBackupStore(document) ? await listReceivedBackupDirectories(ports, document) : [];
-  const all = await Promise.all([...selectDestinations(ports, document), ...others].map(listDestination));
+  const all = await Promise.all([...(await selectDestinations(ports, document)), ...others].map(listDestination));
   const authority = await readClusterCa(ports.host, document.role);
   const sorted = sortBackups(
     parseBackups(all.flatMap(({ backups }) => backups)),
@@ -80,12 +86,12 @@ export async function selectDestinationsBeforeFirstBoot(
  * Senders choose their own file names, so their backups are returned only if `sender` is given. `error.code` is
  * `no-backup` if no destination has the file.
  */
-export const openStoredBackup = (
+export const openStoredBackup = async (
   ports: BackupDependencies,
   document: Document,
   name: string,
   sender?: string,
-): Promise<Result<SizedStream, AppError>> => openBackupIn(selectDestinations(ports, document, sender), name);
+): Promise<Result<SizedStream, AppError>> => openBackupIn(await selectDestinations(ports, document, sender), name);
 
 export async function openBackupIn(
   destinations: readonly BackupDestination[],

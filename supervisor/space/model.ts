@@ -58,7 +58,12 @@ const KIND_BY_DIRECTORY: ReadonlyMap<string, Kind> = new Map([
   ...withKind("logs", [POD_LOG_DIRECTORY, JOURNAL_DIRECTORY, "/var/log/containers"]),
   ...withKind("datastore", DATASTORE_DIRECTORIES),
   ...withKind("reserve", [RESERVE_PATH]),
-  ...withKind("backups", ["/var/lib/corium/backups", "/var/corium/asked-backups", "/var/corium/received-backups"]),
+  ...withKind("backups", [
+    "/var/lib/corium/backups",
+    "/var/corium/backups",
+    "/var/corium/asked-backups",
+    "/var/corium/received-backups",
+  ]),
   ...withKind("uploads", [UPGRADE_BUNDLE_DIRECTORY, RESTORE_UPLOAD_DIRECTORY, INCOMING_IMAGES_DIRECTORY]),
 ]);
 

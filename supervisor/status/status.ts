@@ -21,6 +21,7 @@ import { createAutoUpgradeStatusReader } from "./auto-upgrade-status.ts";
 import { createPendingDocumentReader } from "./pending-document.ts";
 import { readClusterSettingsDigest } from "./cluster-digest.ts";
 import { type ObservedNodeFacts, type ConfigStatus, createConfigStatusReader } from "./config-status.ts";
+import { findExampleKeyProblems, findUncopiedVolumeProblems } from "../backup/coverage.ts";
 import { createBackupStatusReader } from "../backup/status.ts";
 import { createVolumeBackupStatusReader, findVolumeBackupProblems } from "../volume-backup/status.ts";
 import { findMissingVolumeProblems } from "../volumes/missing.ts";
@@ -227,7 +228,10 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
         ...(await findInactiveVolumeGroups(host, document)),
         ...findFailingDisks(care?.disks ?? []),
         ...(backup?.problems ?? []),
+        ...findExampleKeyProblems(document),
         ...findVolumeBackupProblems(volumeBackup),
+        // A rehearsal holds only copies, and makes no backups.
+        ...(rehearsal ? [] : findUncopiedVolumeProblems(document, volumeBackup)),
         ...findMissingVolumeProblems(volumeBackup?.missing),
         ...(await findClockProblems({ host, state })),
       ],

@@ -1,5 +1,4 @@
 /** Measures Corium's CPU time, memory and disk writes on idle nodes in service, for each layout in CORIUM_BENCH_IDLE. */
-import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import {
   bootContainerCluster,
   FIRST_BOOT_TIMEOUT_MS,
@@ -78,7 +77,10 @@ async function measureLayout(lab: ContainerLab, layout: string): Promise<readonl
   const isSingle = layout === "single";
   const charts = await startChartRepository(isSingle ? APPLICATION_CHART : undefined);
   try {
-    const nodes = await bootContainerCluster(lab, isSingle ? [await singleMember(charts.url)] : haMembers(charts.url));
+    const nodes = await bootContainerCluster(
+      lab,
+      isSingle ? [await singleMember(lab, charts.url)] : haMembers(charts.url),
+    );
     for (const node of nodes) await waitUntilHealthy(lab, node);
     if (isSingle) await backUpOnce(lab);
     await Bun.sleep(SETTLE_MS);
@@ -98,8 +100,8 @@ function renderAddons(repository: string, names: readonly string[]): string {
   return `addons: ${JSON.stringify(names.map((name) => ({ name, namespace: name, ...addon })))}\n`;
 }
 
-async function singleMember(repository: string): Promise<TestClusterNodeSpec> {
-  const recipients = [await identityToRecipient(await generateX25519Identity())];
+async function singleMember({ operator }: ContainerLab, repository: string): Promise<TestClusterNodeSpec> {
+  const recipients = [(await operator.must(["backup", "key"])).trim()];
   // The next scheduled backup is twelve hours away, so that it does not fall into the window.
   const schedule = `*-*-* ${(new Date().getUTCHours() + 12) % 24}:00:00`;
   const backup = {

@@ -70,6 +70,7 @@ let credentials: Promise<FakeHost> | undefined;
 async function createCredentials(): Promise<FakeHost> {
   const host = fakeHost({ nowMs: Date.now() });
   await runCctl(host, ["pki", "init"]);
+  await runCctl(host, ["backup", "key"]);
   return host;
 }
 

@@ -14,11 +14,10 @@ test("one run turns volumes on or off on all controllers and workers", async () 
   }
 }, 120_000);
 
-const MISSING_BACKUP = /note: the volumes of (.*) will have no backup/g;
-const BACKUP = { enabled: true, recipients: ["age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a"] };
-const VOLUME_BACKUP = { ...BACKUP, volumes: { path: "/srv/copies" } };
+const MISSING_BACKUP = /the volumes of (.*) would have no backup/g;
+const VOLUME_BACKUP = { volumes: { path: "/srv/copies" } };
 
-/** Returns a function that applies a file with these blocks, and lists whose volumes it reports to have no backup. */
+/** Returns a function that applies a file with these blocks, and lists for whose volumes it is refused. */
 async function prepareNewCluster(controllerRole = "controller+worker") {
   const site = await createSite();
   const machines = (await enrollMachines(site, ["m1", "m2"])).map(({ name, host }, at) => ({
@@ -30,25 +29,26 @@ async function prepareNewCluster(controllerRole = "controller+worker") {
     const cluster = { name: "shop", endpoint: machines[0]?.address };
     site.operator.put("cluster.yaml", JSON.stringify({ all: { cluster, ...all }, controllers, machines }));
     const { status, output } = await runProcess(site, `${APPLY_COMMAND} ${flag}`);
-    expect(status, output).toBe(0);
-    return [...output.matchAll(MISSING_BACKUP)].map(([, owner = ""]) => owner);
+    const owners = [...new Set([...output.matchAll(MISSING_BACKUP)].map(([, owner = ""]) => owner))];
+    expect(status, output).toBe(owners.length === 0 ? 0 : 1);
+    return owners;
   };
 }
 
-test("only the run that creates a cluster says that its volumes have no backup", async () => {
+test("only the run that creates a cluster is refused for volumes without a destination", async () => {
   const apply = await prepareNewCluster();
   expect(await apply("--yes", { volumes: {} })).toEqual(["this cluster"]);
-  expect(await apply("--yes", { volumes: {} })).toEqual([]);
+  expect(await apply("--yes", { volumes: {}, backup: { enabled: false } })).toEqual([]);
   expect(await apply("--yes", { volumes: {}, time: { servers: ["ntp.example.net"] } })).toEqual([]);
 }, 120_000);
 
-test("the note names only machines that hold volumes and do not copy them", async () => {
+test("the refusal names only machines that hold volumes, do not copy them and do not say so", async () => {
   const apply = await prepareNewCluster();
   const plan = (all: object, controllers?: object) => apply("--dry-run", all, controllers);
   expect(await plan({})).toEqual([]);
   expect(await plan({ volumes: {}, backup: VOLUME_BACKUP })).toEqual([]);
-  expect(await plan({ volumes: {}, backup: BACKUP })).toEqual(["this cluster"]);
-  expect(await plan({ volumes: {}, backup: { ...VOLUME_BACKUP, enabled: false } })).toEqual(["this cluster"]);
+  expect(await plan({ volumes: {}, backup: {} })).toEqual(["this cluster"]);
+  expect(await plan({ volumes: {}, backup: { volumes: { enabled: false } } })).toEqual([]);
   expect(await plan({ volumes: {} }, { backup: VOLUME_BACKUP })).toEqual(["m2"]);
   const applyWithoutPods = await prepareNewCluster("controller");
   expect(await applyWithoutPods("--dry-run", { volumes: {} }, { backup: VOLUME_BACKUP })).toEqual(["this cluster"]);

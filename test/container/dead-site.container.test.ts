@@ -58,7 +58,9 @@ async function openSite(
   );
   lab.onClose(() => Promise.all([link.close(), bucket.stop()]));
   const images = [preparePostgresBundle(lab.operator)];
-  const backup = await prepareBackupBlock(lab.operator, (link.address() as AddressInfo).port);
+  // A bucket alone must be enough to bring every row back.
+  const { s3, schedule } = await prepareBackupBlock(lab.operator, (link.address() as AddressInfo).port);
+  const backup = { s3, schedule };
   const files = listNames(site).map((name) => ({
     name: `${name}.yaml`,
     content: renderPostgresManifest(name, { isTiedToNode }),

@@ -36,7 +36,7 @@ async function createCluster(site: LifeSite): Promise<void> {
   writeFileSync(join(operator.directory, "secrets/hello"), JSON.stringify({ ...secret, stringData: { PASSWORD } }));
   site.file.machines = [{ name: "c1", number: 11, role: "controller+worker" }];
   site.file.blocks = {
-    all: { ...all, install: undefined, logs: { upload: "http://127.0.0.1:19532" } },
+    all: { ...all, install: undefined, backup: { enabled: false }, logs: { upload: "http://127.0.0.1:19532" } },
     controllers: { ...controllers, manifests },
   };
   await site.bootAndClaim(site.file.machines);

@@ -49,7 +49,7 @@ const toManifests = (stacks: Stacks): readonly object[] =>
 
 function setStacks(site: LifeSite, stacks: Stacks): void {
   site.file.blocks.controllers = { ha: undefined, manifests: toManifests(stacks) };
-  site.file.blocks.all = { ...site.file.blocks.all, volumes: {} };
+  site.file.blocks.all = { ...site.file.blocks.all, volumes: {}, backup: { enabled: false } };
 }
 
 const kubectl = (site: LifeSite, words: string): Promise<string> => site.node("c1").kubectl(words.split(" "));

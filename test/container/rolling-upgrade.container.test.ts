@@ -82,7 +82,7 @@ async function expectReleases(controllers: typeof older, worker: typeof older): 
 step("three controllers and a worker run the older k0s", async () => {
   site.file.machines = [...SITE_CONTROLLERS, ...SITE_WORKERS.slice(0, 1)];
   const manifests = [{ name: "shop", files: [{ name: "orders.yaml", content: renderOrdersManifest("w1") }] }];
-  site.file.blocks = k0s.isReal ? { all: { volumes: {} }, controllers: { manifests } } : {};
+  site.file.blocks = k0s.isReal ? { all: { volumes: {}, backup: { enabled: false } }, controllers: { manifests } } : {};
   await site.bootAndClaim(site.file.machines);
   await site.apply();
   await expectReleases(older, older);

@@ -119,7 +119,7 @@ test("downloads an encrypted backup that verifies, and fails to verify after one
   const backups = installFakeBackups(node.machine, node.state);
   Object.assign(node.services, { backups: backups.ports });
   backups.members.set("kine-state-backup.db", "x".repeat(300_000));
-  await runOk("cctl backup n1 --file b.age --yes");
+  await runOk("cctl backup key && cctl backup n1 --file b.age --yes");
   expect(readFileSync(join(machine.home, "b.age"), "latin1")).not.toContain(PLAINTEXT_MARKER);
   expect(await runOk("cctl backup check b.age")).toMatch(/is a valid backup\n.* by n1 /);
   const bytes = readFileSync(join(machine.home, "b.age"));

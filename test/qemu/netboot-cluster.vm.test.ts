@@ -11,7 +11,7 @@ import { CLAIM_LINE_PATTERN, cctlPath } from "../../sandbox/qemu/node.ts";
 import type { Vm } from "../../sandbox/qemu/vm.ts";
 import { createTestLan } from "../netboot/lan.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { parseBlockCommands, readGuideCodeBlocks } from "../support/guides.ts";
+import { parseBlockCommands, readClusterFileWithoutBackups, readGuideCodeBlocks } from "../support/guides.ts";
 import { createRawImage, hashDiskImage, makeFilesystemInPartition } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { runOnLaptop } from "./harness/laptop.ts";
@@ -70,7 +70,7 @@ const countWrites = (machines: readonly Vm[]) => Promise.all(machines.map((vm) =
 
 test("the page's cluster file is valid", async () => {
   await runFromGuide("cctl cluster init");
-  writeFileSync(join(home, "cluster.yaml"), blocks.find(({ file }) => file === "cluster.yaml")?.text ?? "");
+  writeFileSync(join(home, "cluster.yaml"), readClusterFileWithoutBackups(blocks));
   await runFromGuide("cctl validate");
 });
 

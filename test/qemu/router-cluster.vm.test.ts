@@ -12,7 +12,7 @@ import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 import { until } from "../../sandbox/until.ts";
 import { createTestLan } from "../netboot/lan.ts";
-import { readGuideCodeBlocks } from "../support/guides.ts";
+import { readClusterFileWithoutBackups, readGuideCodeBlocks } from "../support/guides.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { getTestImage } from "./harness/image.ts";
 import { createSystemDiskOverlay } from "./harness/installed.ts";
@@ -29,7 +29,7 @@ const MOVE = [...APPLY, "--move", "all"];
 type Machine = typeof CONTROLLER;
 
 const blocks = await readGuideCodeBlocks("README.md");
-const clusterFile = blocks.find(({ file }) => file === "cluster.yaml")?.text ?? "";
+const clusterFile = readClusterFileWithoutBackups(blocks);
 const image = await getTestImage();
 const lan = await createTestLan();
 const vms = new Map<Machine, Vm>();
@@ -129,6 +129,7 @@ step("the README's file forms the cluster", async () => {
   await lan.startRouter(listReservations(OLD));
   writeFileSync(join(lan.directory, "cluster.yaml"), clusterFile);
   await runCctl(["pki", "init"]);
+  await runCctl(["backup", "key"]);
   await Promise.all(MACHINES.map(bootAndClaim));
   await runCctl(APPLY);
   const object = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "orders" }, data: { last: "order 1001" } };

@@ -9,7 +9,7 @@ import type { VmOptions } from "../../sandbox/qemu/options.ts";
 import { carrierLateBy, DEAD_BATTERY_CLOCK } from "../../sandbox/qemu/traits.ts";
 import type { Vm } from "../../sandbox/qemu/vm.ts";
 import { createTestLan } from "../netboot/lan.ts";
-import { parseBlockCommands, readGuideCodeBlocks } from "../support/guides.ts";
+import { parseBlockCommands, readClusterFileWithoutBackups, readGuideCodeBlocks } from "../support/guides.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { getTestImage } from "./harness/image.ts";
 import { runOnLaptop } from "./harness/laptop.ts";
@@ -48,7 +48,7 @@ afterAll(async () => {
 await lan.startRouter({ [CONTROLLER.mac]: CONTROLLER_ADDRESS, [WORKER.mac]: WORKER_ADDRESS });
 mkdirSync(join(lan.directory, "out"));
 symlinkSync(image.pxe, join(lan.directory, "out/pxe"));
-writeFileSync(join(lan.directory, "cluster.yaml"), blocks.find(({ file }) => file === "cluster.yaml")?.text ?? "");
+writeFileSync(join(lan.directory, "cluster.yaml"), readClusterFileWithoutBackups(blocks));
 const step = createTestSequence(TIMEOUT_MS);
 
 async function runCctl(args: readonly string[]): Promise<string> {

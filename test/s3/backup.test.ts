@@ -58,7 +58,7 @@ async function expectBackupCycle(store: SeaweedFs, node: ReturnType<typeof creat
   // SeaweedFS stores an object of this size in several chunks.
   node.members.set("kine-state-backup.db", randomBytes(12 * 1024 * 1024));
   expect(await node.backUpNextDay()).toBe("good");
-  for (const path of node.host.paths("/var/lib/corium/backups/")) node.host.drop(path);
+  for (const path of node.host.paths("/var/corium/backups/")) node.host.drop(path);
   const { backups, problems } = await listStoredBackups(node.ports, node.document);
   expect([backups.map(({ at }) => at.slice(0, 10)), problems]).toEqual([["2026-01-04", "2026-01-03"], []]);
   const names = backups.map(({ name }) => name);

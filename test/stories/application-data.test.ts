@@ -7,13 +7,11 @@ import { openS3Bucket } from "../../lib/host/s3.ts";
 import { takeVolumeTask, VOLUME_BACKUP_UNIT } from "../../supervisor/backup/volume-requests.ts";
 import { updateVolumeBackupRecord } from "../../supervisor/volume-backup/records.ts";
 import { installFakeBackups } from "../support/fake-backups.ts";
-import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { type ClusterSite, createClusterSite } from "./cluster-site.ts";
 import { activeFakeUnit } from "./story-node.ts";
 
 setDefaultTimeout(120_000);
 
-const { recipient } = await generateBackupKeyPair();
 const DB = { name: "shop/db", path: "/var/lib/volumes/pvc-db_shop_db" };
 
 let site: ClusterSite;
@@ -21,7 +19,7 @@ let records: Map<string, unknown>;
 let copyProblem: string | undefined;
 
 function write(version: string, beforeChange?: false): void {
-  const backup = { enabled: true, recipients: [recipient], volumes: { path: "/srv/data", beforeChange } };
+  const backup = { enabled: true, volumes: { path: "/srv/data", beforeChange } };
   const all = { cluster: { name: "shop", endpoint: "10.0.0.50" }, volumes: {}, backup };
   const addons = [{ name: "shop", namespace: "shop", chart: "oci://r.example/shop", version }];
   const content = "{apiVersion: v1, kind: Namespace, metadata: {name: till}}";

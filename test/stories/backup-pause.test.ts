@@ -1,6 +1,5 @@
 /** Tests pausing and resuming a cluster's backups with `backup.enabled` in its file. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { createClusterSite } from "./cluster-site.ts";
 import { activeFakeUnit } from "./story-node.ts";
 
@@ -8,7 +7,6 @@ setDefaultTimeout(180_000);
 
 const NAMES = ["c1", "w1"];
 const SECRET_PATH = "/etc/corium/secrets/s3";
-const { recipient } = await generateBackupKeyPair();
 const site = createClusterSite();
 afterAll(() => site.close());
 
@@ -19,7 +17,7 @@ async function applyBackups(enabled: boolean, flags = "--yes"): Promise<string> 
     accessKeyId: "id",
     secretAccessKeyFrom: { file: SECRET_PATH },
   };
-  const backup = { enabled, recipients: [recipient], s3, volumes: {} };
+  const backup = { enabled, s3, volumes: {} };
   site.write(
     NAMES,
     `all: ${JSON.stringify({ cluster: { name: "shop", endpoint: "10.0.0.50" }, volumes: {}, backup })}`,

@@ -198,7 +198,7 @@ test("reports each wrong fingerprint with a hint, and still writes the backup to
   await configureReceiver(vault);
   expect((await runNextDay()).err).toContain(`add the fingerprint ${n1.fingerprint} to backupStore.senders`);
   expect((await cctl("status", "n1")).out).toMatch(/degraded[^]*does\s+not\s+accept\s+backups\s+from\s+this\s+node/);
-  expect([n1.machine.paths("/var/lib/corium/backups").length, vault.machine.paths(RECEIVED_DIR)]).toEqual([2, []]);
+  expect([n1.machine.paths("/var/corium/backups").length, vault.machine.paths(RECEIVED_DIR)]).toEqual([2, []]);
   await allowSenders();
   expect(await runNextDay()).toMatchObject({ status: 0 });
 });
@@ -238,7 +238,7 @@ test("an older receiver's limit is reported, though it refuses while the backup 
       1,
       expect.stringMatching(new RegExp(`${error}.*older release.*upgrade it`)),
     ]);
-    expect(n1.machine.paths("/var/lib/corium/backups")).toHaveLength(1);
+    expect(n1.machine.paths("/var/corium/backups")).toHaveLength(1);
   } finally {
     await older.close();
   }

@@ -53,11 +53,13 @@ async function apply(block: string): Promise<CctlResult> {
   return cctl("apply", "n1", "--file", "/site/node.yaml");
 }
 
-test("the first backup creates a key, is downloaded encrypted, and also opens with a colleague's key", async () => {
+test("the first backup at a terminal creates a key, is downloaded encrypted, and also opens with a colleague's key", async () => {
   const bob = await generateBackupKeyPair();
   // The content has every byte value and spans more than one transport chunk.
   backups.members.set("kine-state-backup.db", Buffer.from(Array.from({ length: 300_000 }, (_, at) => at % 256)));
-  const firstBackup = await cctl("backup", "n1", "--file", "/b.age", "--recipient", bob.recipient);
+  const argv = ["backup", "n1", "--file", "/b.age", "--recipient", bob.recipient];
+  expect(await cctl(...argv)).toMatchObject({ status: 1, err: expect.stringContaining("run `cctl backup key`") });
+  const firstBackup = await runCctl(operator, argv, { answers: [] });
   expect(firstBackup).toMatchObject({ status: 0, err: expect.stringContaining("KEEP A COPY OF THIS KEY") });
   expect(firstBackup.out).toMatch(
     /^\/b\.age \(.*\) is a valid backup\n {2}created .* by n1 \(single\)\n {2}cluster +shop /,
@@ -118,6 +120,7 @@ test("fetches the newest backup of this cluster, and warns about one from the fu
 test("a refused backup command changes nothing", async () => {
   const { key } = await generateBackupKeyPair();
   operator.put("/b.age", "yesterday's");
+  await cctl("backup", "key");
   const expectRefusal = async (message: string, ...argv: string[]): Promise<void> => {
     const result = await cctl("backup", ...argv);
     expect([result.status === 0, result.err]).toEqual([false, expect.stringContaining(message)]);
@@ -147,10 +150,9 @@ test("refuses a readonly operator before creating a backup key", async () => {
   expect(operator.paths("/bob")).toEqual(before);
 });
 
-test("reports the missing recipient for an older document, and starts the timer once a key and bucket are set", async () => {
-  expect((await apply("{enabled: true}")).all).toContain(
-    "no backups will be created: there is no public key to encrypt them to",
-  );
+test("reports the missing recipient for an unattended node, and starts the timer once a key and bucket are set", async () => {
+  // Only cctl supplies a key, so this document goes to the node as a seed's would.
+  node.bootstrap(`${DOCUMENT}backup: {}\n`);
   expect((await cctl("status", "n1")).out).toMatch(/degraded[^]*backup: cannot create a backup[^]*cctl backup\s+key/);
   expect(node.machine.text(BACKUP_TIMER_PATH)).toBeUndefined();
 
@@ -178,7 +180,7 @@ test("reports the missing recipient for an older document, and starts the timer 
     );
 
     // The local backup directory is lost, but the bucket still has the backup.
-    for (const path of node.machine.paths("/var/lib/corium/backups")) node.machine.drop(path);
+    for (const path of node.machine.paths("/var/corium/backups")) node.machine.drop(path);
     expect((await cctl("backup", "fetch", "n1", "--file", "/b.age")).out).toContain("is a valid backup");
     operator.drop("/home/ann/.corium/backups.key");
     expect(await cctl("backup", "fetch", "n1", "--file", "/c.age")).toMatchObject({

@@ -345,8 +345,6 @@ test("names that the flags cannot mean are refused before anything changes", asy
 
 describe("a new add-on", () => {
   const BACKUP = JSON.stringify({
-    enabled: true,
-    recipients: ["age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a"],
     path: "/var/backups",
     volumes: { path: "/var/copies", directories: ["/var/stock"] },
   });
@@ -389,7 +387,7 @@ describe("a new add-on", () => {
     const roles = { c1: { role: "controller+worker" } };
     const { k0s } = await site.boot("c1", 11);
     k0s.on("kubectl get persistentvolumes", () => JSON.stringify({ items: [] }));
-    site.write(["c1"], allWith("volumes: { path: /var/stock }"), roles);
+    site.write(["c1"], allWith("volumes: { path: /var/stock }, backup: { enabled: false }"), roles);
     await apply();
     site.write(["c1"], `${ADDON}\n${all}`, roles);
     expect(await apply("--dry-run")).toMatch(/1\. change add-ons.*\n *2\. change c1/);

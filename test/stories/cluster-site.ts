@@ -226,6 +226,7 @@ export function createClusterSite(version?: string) {
     };
     Object.assign(services, { planFirstBoot });
     await cctl("pki init");
+    await cctl("backup key");
     if (isClaimed) await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint}`);
     return node;
   }

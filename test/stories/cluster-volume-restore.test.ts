@@ -9,7 +9,6 @@ import { updateVolumeBackupRecord } from "../../supervisor/volume-backup/records
 import { VOLUME_RESTORE_UNIT, runVolumeRestoreJob } from "../../supervisor/volume-restore/operation.ts";
 import { k0sError } from "../support/fake-k0s.ts";
 import { buildPersistentVolume, buildPodWithClaim, serveVolumesApi } from "../support/fake-volumes-api.ts";
-import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { type ClusterSite, createClusterSite } from "./cluster-site.ts";
 import { type StoryNode, activeFakeUnit } from "./story-node.ts";
 
@@ -19,10 +18,7 @@ const HEAD = `all:
   cluster: { name: shop, endpoint: 10.0.0.50 }
   volumes: {}
   backup:
-    enabled: true
-    recipients: [${(await generateBackupKeyPair()).recipient}]
-    s3: { endpoint: "https://s3.test", bucket: shop, accessKeyId: id, secretAccessKeyFrom: { file: /etc/corium/secrets/s3 } }
-    volumes: {}`;
+    s3: { endpoint: "https://s3.test", bucket: shop, accessKeyId: id, secretAccessKeyFrom: { file: /etc/corium/secrets/s3 } }`;
 
 const volumeOf = (node: string): string => `/var/lib/volumes/pvc-${node}_shop_on-${node}`;
 const VOLUMES = ["c1", "c2", "w1"].map((node) => ({

@@ -18,6 +18,7 @@ export const OLD_STORY_RELEASE: ReleaseAnswer = {
   digest: "a".repeat(64),
   k0sVersion: "v1.36.3+k0s.2",
 };
+export const PRE_UPGRADE_BACKUP = "corium-c2-18a8b93f-20260131T120000.000Z.tar.age";
 export const NEW_STORY_RELEASE: ReleaseAnswer = { ...OLD_STORY_RELEASE, version: "1.1.0", digest: "b".repeat(64) };
 
 const BUNDLE_BYTES = 600_000;
@@ -129,7 +130,7 @@ export function installFakeSlots({ services, state }: StoryNode): FakeSlots {
     async status() {
       const open = state.operations.running();
       const backup = {
-        path: "/backups/before.tar.age",
+        path: `/backups/${PRE_UPGRADE_BACKUP}`,
         at: "2026-01-31T12:00:00Z",
         version: OLD_STORY_RELEASE.version,
       };

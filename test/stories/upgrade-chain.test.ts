@@ -67,6 +67,7 @@ async function startSite<Name extends string>(
   for (const one of RELEASES) putBundle(one.file, buildFakeUpgradeBundle(one));
   publish(RELEASES);
   await cctl("pki init");
+  await cctl("backup key");
   const machines = [];
   for (const name of names) {
     const [node, role] = [await startStoryNode(collectors), roles[name]];

@@ -1,5 +1,7 @@
 /** Tests upgrading three controllers and two workers with one command. */
 import { afterAll, afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { ON_DEMAND_BACKUP_DIR } from "../../supervisor/backup/model.ts";
+import { installFakeBackups } from "../support/fake-backups.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
@@ -8,6 +10,7 @@ import {
   type FakeSlots,
   installFakeSlots,
   NEW_STORY_RELEASE,
+  PRE_UPGRADE_BACKUP,
   type StoryCluster,
   createStoryCluster,
 } from "./story-upgrades.ts";
@@ -185,10 +188,13 @@ test("before a minor version upgrade, only the first controller makes a backup, 
   expect((await cctl(`${all} --dry-run --no-backup`)).out).toContain("skipping the backup: --no-backup was passed\n");
   const dry = await cctl(`${all} --dry-run`);
   expect([dry.out, dry.err]).toEqual([expect.stringContaining("c2 first creates a backup in /backups"), ""]);
+  await cctl("backup key");
+  const { machine, state, services } = nodes.c2;
+  Object.assign(services, { backups: installFakeBackups(machine, state).ports });
+  machine.put(`${ON_DEMAND_BACKUP_DIR}/${PRE_UPGRADE_BACKUP}`, "the old cluster");
   duringReboot.c3 = () => "it fails once";
-  expect((await cctl(`${all} --yes`)).out).toContain(
-    "c2: created a backup of 1.0.0; copy it off the node with cctl backup fetch c2 before.tar.age\n",
-  );
+  expect((await cctl(`${all} --yes`)).out).toContain(`c2: saved the backup of 1.0.0 as ${PRE_UPGRADE_BACKUP}\n`);
+  expect(operator.text(PRE_UPGRADE_BACKUP)).toBe("the old cluster");
   duringReboot = {};
   const rest = await cctl(`${all} --yes --retry-failed`);
   expect([rest.status, rest.out]).toEqual([
@@ -207,7 +213,12 @@ test("sends no backup fields to a node that would not make a backup", async () =
 
 test("starting a staged minor version makes a backup, although the node had no key before", async () => {
   expect((await cctl(`upgrade c1 c2 c3 ${minor} --yes --stage-only`)).status).toBe(0);
-  expect((await cctl("upgrade c1 c2 c3 --yes")).status).toBe(0);
+  await cctl("backup key");
+  // These nodes serve no backups, and a download that fails must not leave the cluster on two versions.
+  expect(await cctl("upgrade c1 c2 c3 --yes")).toMatchObject({
+    status: 0,
+    err: expect.stringContaining(`cctl backup fetch c2 ${PRE_UPGRADE_BACKUP}`),
+  });
   expect(nodes.c2.slots.backedUpFor).toHaveLength(1);
 });
 

@@ -1,5 +1,6 @@
 /** Extracts the fenced code blocks from the guides. */
 import { join } from "node:path";
+import { withDocumentField } from "../../config/edit/with-field.ts";
 
 export const repositoryRoot = join(import.meta.dir, "../..");
 
@@ -58,3 +59,11 @@ export const parseBlockCommands = (block: GuideCodeBlock): readonly (readonly st
         .replace(/^sudo /, "")
         .split(/\s+/),
     );
+
+/** Returns a page's cluster file with backups turned off, because its bucket is only an example. */
+export function readClusterFileWithoutBackups(blocks: readonly GuideCodeBlock[]): string {
+  const text = blocks.find(({ file }) => file === "cluster.yaml")?.text ?? "";
+  const edited = withDocumentField(text, ["all", "backup"], { enabled: false });
+  if (!edited.ok) throw new Error(edited.error.message);
+  return edited.value;
+}

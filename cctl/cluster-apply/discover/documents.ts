@@ -2,8 +2,10 @@
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../../lib/core/result.ts";
 import { findRunningMesh, renderClusterDocuments } from "../../documents/render.ts";
+import { completeClusterRecipients } from "./recipients.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import {
+  type CheckedBackup,
   type ClusterSnapshot,
   type InspectedMachine,
   type RenderedMachine,
@@ -13,13 +15,13 @@ import {
   listUnlistedMembers,
 } from "../model.ts";
 import type { ApplySession } from "../session.ts";
-import type { InheritedSettings } from "../../../config/inherited.ts";
+import { readBackedUpSettings } from "../../../config/old-defaults.ts";
 
 export async function renderDocuments(
   session: ApplySession,
   machines: readonly InspectedMachine[],
   { founder, members, departures }: Pick<ClusterSnapshot, "founder" | "members" | "departures">,
-  restored?: InheritedSettings,
+  backup?: CheckedBackup,
 ): Promise<Result<readonly RenderedMachine[], AppError>> {
   const { record, initialPins } = session;
   const [unlisted, skipped] = [listUnlistedMembers({ ...session, members }), listSkippedMachines(session)];
@@ -33,14 +35,15 @@ export async function renderDocuments(
   const removed = Object.entries(record.get().machines).flatMap(([name, entry]) =>
     members.ok && isNamedIn(session.request.remove, { name }) ? entry : [],
   );
-  return renderClusterDocuments(session, machines, {
+  const rendered = renderClusterDocuments(session, machines, {
     founder,
     absent,
-    restored,
+    restored: backup && readBackedUpSettings(backup),
     meshKeys: keys.value,
     skipped: skipped.map(({ name, address = initialPins.get(name)?.address }) => ({ name, address })),
     leaving: [...departures.map(({ traces }) => traces), ...removed],
   });
+  return rendered.ok ? completeClusterRecipients(session, rendered.value, backup?.document) : rendered;
 }
 
 /**

@@ -24,8 +24,6 @@ import type { ReadSecret } from "../../actions/secrets.ts";
 import { openSecretReader, withBackedUpSecrets } from "./secrets.ts";
 import { addStrandedVolumes } from "./stranded-volumes.ts";
 import { withExpectedCluster } from "../plan/reused-datastore.ts";
-import type { InheritedSettings } from "../../../config/inherited.ts";
-import { readBackedUpSettings } from "../../../config/old-defaults.ts";
 
 /** Changes nothing, apart from claiming the new machines and having them generate their mesh keys. */
 export async function discoverCluster(session: ApplySession): Promise<Known<ClusterSnapshot>> {
@@ -51,7 +49,7 @@ async function inspectCluster(
   // The old members can leave only once the cluster is back, which is a matter for the next plan.
   const leaving = isRestoring ? ok([]) : await findDepartures(session, found, facts.members);
   if (!leaving.ok) return leaving;
-  const render = (restored?: InheritedSettings) =>
+  const render = (restored?: CheckedBackup) =>
     renderDocuments(session, found, { ...facts, departures: leaving.value }, restored);
   const drafts = await render();
   if (!drafts.ok) return drafts;
@@ -62,8 +60,8 @@ async function inspectCluster(
   const { read, vrrpPassword } = secrets.value;
   const backup = await findBackupToRestore(session, drafts.value, facts.founder, read);
   if (!backup.ok) return backup;
-  // The documents of a restored cluster depend on the settings that its backup has inherited.
-  const rendered = backup.value === undefined ? drafts : await render(readBackedUpSettings(backup.value));
+  // The documents of a restored cluster depend on the inherited settings and the recipients in its backup.
+  const rendered = backup.value === undefined ? drafts : await render(backup.value);
   if (!rendered.ok) return rendered;
   const backups = await inspectBackups(session, rendered.value, facts.founder, read, backup.value);
   if (!backups.ok) return backups;

@@ -142,7 +142,7 @@ export function chooseBackups<T extends StoredBackup>(
       details: listed.map(({ file }) => `${file.name} in ${file.stored.place}`),
       hint:
         listed.length === 0
-          ? "check that the cluster file has backup.enabled: true and the old destination, or pass --backup FILE"
+          ? "check that the cluster file has a backup block with the old destination and without enabled: false, or pass --backup FILE"
           : "choose one with --backup NAME",
     });
   if (own === undefined) {

@@ -21,6 +21,7 @@ import {
 } from "../model.ts";
 import { warnIfBackupWouldFail } from "./leave-single.ts";
 import { findOtherMachineOfName, isBeingSetUp } from "./select.ts";
+import { lintMissingBackup } from "./missing-backup.ts";
 
 export const MEMBERS_UNKNOWN_HINT =
   "run `cctl status` on the controllers to find the cause, then run this command again; if etcd has permanently lost quorum, first run `cctl cluster recover CONTROLLER`";
@@ -72,6 +73,7 @@ export const lintCluster = (snapshot: ClusterSnapshot): readonly Finding[] => {
     ...lintOtherDeadControllers(snapshot),
     ...lintLastController(snapshot),
     ...lintEndpointHolder(snapshot),
+    ...lintMissingBackup(snapshot),
   ];
 };
 

@@ -50,6 +50,7 @@ import { DATASTORE_SUBJECT, isDiskDatastoreChosen } from "../../../api/datastore
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import { explainStopAtConflicts } from "../../cluster/first-boot-conflicts.ts";
 import { printWarnings } from "../../shell/print-warnings.ts";
+import { keepRecipientsOf } from "../../actions/recipients.ts";
 
 /** The time a slow machine may need from receiving its document to starting the first-boot operation. */
 const FIRST_BOOT_START_TIMEOUT_MS = 5 * 60_000;
@@ -87,6 +88,8 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
   const config = flags.get("config");
   const document = config === undefined ? undefined : await readValidatedDocument(context, config, "successor");
   if (document?.ok === false) return document;
+  const text = document && keepRecipientsOf(backup.value.document, document.value.text);
+  if (text?.ok === false) return text;
   const rehearse = flags.has("rehearse");
   return runNodeChange(context, args, async (client) => {
     const isSpare = rehearse ? await refuseClusterMachine(context, client) : undefined;
@@ -95,7 +98,7 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
     if (!sent.ok) return sent;
     const body: RestoreBody = {
       sha256: sent.value,
-      ...(document && { document: document.value.text }),
+      ...(text && { document: text.value }),
       ...(rehearse && { rehearse }),
     };
     const consent = toK0sConsentHeader(readK0sConsent(args));

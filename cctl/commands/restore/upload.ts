@@ -17,6 +17,8 @@ const CHUNK_BYTES = 1024 * 1024;
 interface OpenedBackup {
   readonly plaintext: ByteStream;
   readonly manifest: BackupManifest;
+  /** Absent for a backup from a pipe. */
+  readonly document?: string;
 }
 
 /**
@@ -37,7 +39,8 @@ export async function verifyAndDecrypt(
   const decrypt = (): ByteStream => decryptAgeStream(files.readChunks(file), key.value);
   if (found.value.kind === "other") return openPipedBackup(file, decrypt());
   const opened = await decryptAndValidateBackup({ name: file, chunks: files.readChunks(file) }, key.value);
-  return opened.ok ? ok({ plaintext: decrypt(), manifest: opened.value.manifest }) : opened;
+  if (!opened.ok) return opened;
+  return ok({ plaintext: decrypt(), manifest: opened.value.manifest, document: opened.value.document });
 }
 
 /** The manifest comes first, so only the chunks that hold it are kept for the upload. */

@@ -2,7 +2,7 @@
 import { formatBackupAge } from "../../output/backup.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import type { SiteMember } from "../../sites/model.ts";
-import { findLastBackupMs, groupBySite } from "../../sites/select.ts";
+import { findLastBackupMs, groupBySite, hasOnlyLocalBackups } from "../../sites/select.ts";
 import type { OverviewNodeRow, OverviewSite, StatusBadge } from "../model.ts";
 import { uiStyledLine } from "./lines.ts";
 
@@ -28,7 +28,10 @@ export function buildOverviewSites(all: readonly EvaluatedNode[], nowMs: number)
       name: escapeControlChars(worst.site?.name ?? worst.row.label),
       state: { word: count === members.length ? word : `${count} of ${members.length} ${word}`, tone },
       releases: [...new Set(members.flatMap(({ row }) => row.facts?.release ?? []))].join(", "),
-      backupAge: uiStyledLine(formatBackupAge(backupMs, nowMs), backupMs === null ? "warn" : undefined),
+      backupAge: uiStyledLine(
+        formatBackupAge(backupMs, nowMs, hasOnlyLocalBackups(members)),
+        backupMs === null ? "warn" : undefined,
+      ),
       addresses: members.map(({ row }) => row.address),
     };
   });

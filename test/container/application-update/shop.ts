@@ -79,7 +79,7 @@ export async function prepareShop(site: LifeSite, bucketPort: number): Promise<S
         cluster: { name: "demo" },
         volumes: {},
         images,
-        backup: volumeBackup && { ...backup, volumes: volumeBackup },
+        backup: volumeBackup ? { ...backup, volumes: volumeBackup } : { enabled: false },
       },
       controllers: {
         ha: undefined,

@@ -72,7 +72,7 @@ const expectDirectoryDeleted = (site: LifeSite, claim: string): Promise<unknown>
 
 async function expectShopInstalled(site: LifeSite): Promise<void> {
   site.file.machines = [{ name: "s1", number: 11, role: "single" }];
-  site.file.blocks.all = { ...site.file.blocks.all, volumes: {} };
+  site.file.blocks.all = { ...site.file.blocks.all, volumes: {}, backup: { enabled: false } };
   await site.bootAndClaim(site.file.machines);
   await applyShop(site, { claim: "uploads", database: "db" });
   await inWebPod(site, `echo ${CONTENT} | tee /data/orders`);

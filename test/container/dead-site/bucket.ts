@@ -16,7 +16,7 @@ export async function startBucket(): Promise<SeaweedFs> {
 }
 
 /** Saves the bucket's secret next to the cluster file. `port` is on the host's loopback interface. */
-export async function prepareBackupBlock(operator: TestCctlUser, port: number, volumes: object = {}): Promise<object> {
+export async function prepareBackupBlock(operator: TestCctlUser, port: number, volumes: object = {}) {
   mkdirSync(join(operator.directory, "secrets"), { recursive: true });
   writeFileSync(join(operator.directory, "secrets/s3"), TEST_S3_CREDENTIALS.secret, { mode: 0o600 });
   const login = { accessKeyId: TEST_S3_CREDENTIALS.id, secretAccessKeyFrom: { file: "/etc/corium/secrets/s3" } };
@@ -24,7 +24,7 @@ export async function prepareBackupBlock(operator: TestCctlUser, port: number, v
     enabled: true,
     recipients: [(await operator.must(["backup", "key"])).trim()],
     schedule: "yearly",
-    // The default path keeps half of its filesystem free, which here is the host's disk.
+    // Before 0.3, the default path keeps half of its filesystem free, which here is the host's disk.
     path: "/var/corium/backups",
     s3: { endpoint: `http://${CONTAINER_LAB_GATEWAY_ADDRESS}:${port}`, bucket: BUCKET, ...login },
     volumes,

@@ -31,7 +31,7 @@ export function addApplication(site: LifeSite): void {
   const { all, controllers } = site.file.blocks;
   site.file.blocks = {
     ...site.file.blocks,
-    all: { ...all, volumes: {}, images },
+    all: { ...all, volumes: {}, backup: { enabled: false }, images },
     controllers: { ...controllers, manifests: [{ name: "shop", files }] },
   };
 }

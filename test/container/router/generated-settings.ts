@@ -8,7 +8,7 @@ import type { SharedBlocks } from "../cluster-file/site.ts";
 import type { LifeSite } from "../cluster-life/site.ts";
 import { onEachNode, waitForStatus } from "./site.ts";
 
-/** The site has its own addresses, and a container has no disk to install on. */
+/** The site has its own addresses, and a container has no disk to install on. It has no bucket either. */
 const SITE_FIELDS = new Set(["cluster", "ha", "install"]);
 
 export async function readGeneratedBlocks({ lab }: LifeSite): Promise<Required<SharedBlocks>> {
@@ -16,7 +16,11 @@ export async function readGeneratedBlocks({ lab }: LifeSite): Promise<Required<S
   const file = parse(text) as Required<SharedBlocks>;
   const withoutSiteFields = (block: object): object =>
     Object.fromEntries(Object.entries(block).filter(([field]) => !SITE_FIELDS.has(field)));
-  return { all: withoutSiteFields(file.all), controllers: withoutSiteFields(file.controllers), workers: file.workers };
+  return {
+    all: { ...withoutSiteFields(file.all), backup: { enabled: false } },
+    controllers: withoutSiteFields(file.controllers),
+    workers: file.workers,
+  };
 }
 
 export const expectFirewallsLoaded = (site: LifeSite): Promise<void> =>

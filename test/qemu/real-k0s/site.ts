@@ -57,6 +57,7 @@ function buildSharedFields(number: number, peer: number): object {
     api: { enabled: true },
     cluster: { name: "demo", kubeletDirectory: "/var/lib/kubelet" },
     volumes: { path: VOLUMES_PATH },
+    backup: { enabled: false },
     firewall: { operators: [formatTestNetworkIp(1)], members: [CONTROLLER, WORKER].map(formatTestNetworkIp) },
     wireguard: [{ name: "wg0", address, listenPort: 51_820, nodeAddress: true, privateKey: keys.get(number), peers }],
   };
