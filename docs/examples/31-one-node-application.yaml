@@ -19,7 +19,6 @@ backup:
     bucket: shop-backups
     accessKeyId: corium-shop
     secretAccessKeyFrom: { file: /etc/corium/secrets/s3 }
-  volumes: { beforeChange: true } # An application's volumes are also copied before each change of it.
 addons:
   - name: traefik
     chart: traefik/traefik

@@ -1,6 +1,7 @@
 /** A volume claim of a Helm release, and what happens to it when the release is uninstalled. */
 import { getValueAtPath } from "../../config/path.ts";
 import { parseJson } from "../../lib/core/json.ts";
+import { VOLUMES_STORAGE_CLASS } from "../volumes/model.ts";
 import type { HelmRelease } from "./parse.ts";
 
 export interface HelmReleaseVolume {
@@ -13,6 +14,8 @@ export interface HelmReleaseVolume {
   readonly claimOnUninstall: "deleted" | "with-owner" | "kept";
   /** True if the PersistentVolume's reclaim policy is `Retain`, so that the data outlives the claim. */
   readonly isRetained: boolean;
+  /** True for a claim of the default StorageClass, whose node keeps the data for a while after its deletion. */
+  readonly isLocal?: true;
   /** The name of the PersistentVolume. Absent if the claim is not bound, and therefore has no data. */
   readonly volume?: string;
 }
@@ -47,14 +50,23 @@ export function findHelmReleaseVolumes(
         claim: `${String(meta("namespace"))}/${String(meta("name"))}`,
         claimOnUninstall: isDeleted ? "deleted" : meta("ownerReferences") === undefined ? "kept" : "with-owner",
         isRetained: getValueAtPath(bound, ["spec", "persistentVolumeReclaimPolicy"]) === "Retain",
+        ...(getValueAtPath(claim, ["spec", "storageClassName"]) === VOLUMES_STORAGE_CLASS && { isLocal: true }),
         ...(typeof volume === "string" && volume !== "" && { volume }),
       },
     ];
   });
 }
 
-export function describeVolumeAfterUninstall({ claim, claimOnUninstall, isRetained }: HelmReleaseVolume): string {
+export function describeVolumeAfterUninstall({
+  claim,
+  claimOnUninstall,
+  isRetained,
+  isLocal,
+}: HelmReleaseVolume): string {
   if (claimOnUninstall === "kept") return `volume claim ${claim} and its data are kept`;
   const fate = claimOnUninstall === "deleted" ? "is deleted" : "is deleted if its owner is deleted";
-  return `volume claim ${claim} ${fate}, and ${isRetained ? "its volume is retained" : "its data is then PERMANENTLY LOST"}`;
+  const loss = isLocal
+    ? "its data is ERASED after seven days, or earlier for lack of space"
+    : "its data is then PERMANENTLY LOST";
+  return `volume claim ${claim} ${fate}, and ${isRetained ? "its volume is retained" : loss}`;
 }

@@ -13,6 +13,8 @@ export interface VolumesBeforeReset {
   /** The directory that holds the volumes. */
   readonly directory: DirectoryOnDisk;
   readonly listed: Result<readonly LocalVolume[], AppError>;
+  /** The data of deleted claims in that directory. It is named in the plan, but gets no safety copy. */
+  readonly deleted?: readonly { readonly name: string; readonly path: string }[];
   /** The entries of `backup.volumes.directories` that may have data. */
   readonly named: readonly DirectoryOnDisk[];
   /** Present if the copies are stored on this machine. */
@@ -35,7 +37,7 @@ export interface VolumesAfterReset {
 
 export function planVolumesAfterReset(volumes: VolumesBeforeReset | undefined, reset: ResetScope): VolumesAfterReset {
   if (volumes === undefined) return { erasedVolumes: [], erased: [], kept: [] };
-  const { directory, listed, destination } = volumes;
+  const { directory, listed, destination, deleted = [] } = volumes;
   const isDiskErased = ({ isOnDataDisk }: DirectoryOnDisk): boolean =>
     isOnDataDisk ? reset.isWipingDisks : reset.isFormattingSystem;
   const obstacle = reset.isClone
@@ -47,7 +49,10 @@ export function planVolumesAfterReset(volumes: VolumesBeforeReset | undefined, r
   const named = volumes.named.filter(isDiskErased).map(({ path }) => toErased(path, path));
   const namedLines = named.map(({ path }) => `the data of the named directory ${path}`);
   const lines = listed.ok
-    ? listed.value.map((volume) => `the data of volume claim ${formatClaimName(volume)}, in ${volume.path}`)
+    ? [
+        ...listed.value.map((volume) => `the data of volume claim ${formatClaimName(volume)}, in ${volume.path}`),
+        ...deleted.map(({ name, path }) => `the data of the deleted claim ${name}, in ${path}`),
+      ]
     : [
         `the data of all volume claims in ${directory.path}; they cannot be named: ${flattenError(listed.error).message}`,
       ];

@@ -10,6 +10,7 @@ import { ok } from "../../lib/core/result.ts";
 import type { RehearsalDirectory } from "../../provision/reset/model.ts";
 import type { DirectoryOnDisk, VolumesBeforeReset } from "../../provision/reset/volumes-plan.ts";
 import { volumeDestinationLocation } from "../volume-backup/destination.ts";
+import { listDeletedIn } from "../volumes/deleted.ts";
 
 /** A directory counts as having data unless it is known to be absent. */
 async function mayHaveData({ files }: Host, document: Document, path: string): Promise<boolean> {
@@ -39,8 +40,13 @@ export async function inspectVolumesBeforeReset(
   for (const path of (document?.backup?.volumes?.directories ?? []).filter(isOwn))
     if (document && (await mayHaveData(host, document, path))) named.push(locate(path));
   const location = document && volumeDestinationLocation(document);
+  const directory = locate(document?.volumes?.path ?? DEFAULT_VOLUMES_PATH);
+  const deleted = (await listDeletedIn(host, directory.path)).flatMap((each) =>
+    rehearsed.some(({ deletes }) => deletes.includes(each.directory)) ? [] : (each.volume ?? []),
+  );
   return {
-    directory: locate(document?.volumes?.path ?? DEFAULT_VOLUMES_PATH),
+    directory,
+    deleted,
     listed: listed.ok ? ok(listed.value.filter(({ path }) => isOwn(path))) : listed,
     named,
     destination: location?.startsWith("/") === true ? locate(location) : undefined,

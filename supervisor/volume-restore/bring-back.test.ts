@@ -4,10 +4,12 @@ import type { VolumeBackupAnswer } from "../../api/volume-backup.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
+import { planVolumesAfterReset } from "../../provision/reset/volumes-plan.ts";
 import { activeFakeUnit } from "../../test/stories/story-node.ts";
 import { createFakeResticNode, FAKE_VOLUME } from "../../test/support/fake-restic.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { buildNodeDocument } from "../../test/support/local-volumes.ts";
+import { inspectVolumesBeforeReset } from "../operations/reset-volumes.ts";
 import { writeDataOrigin } from "../volume-backup/origin.ts";
 import { bringBackDeletedData } from "./bring-back.ts";
 import { VOLUME_RESTORE_UNIT, runVolumeRestoreJob } from "./operation.ts";
@@ -76,4 +78,19 @@ test("the end of a rehearsal also erases a rehearsed volume whose claim was dele
   await writeDataOrigin(host, "/var/lib/volumes/pvc-0_shop_db", { by: "rehearsal" });
   const [found] = await listRehearsalDirectories(host, buildNodeDocument({ volumes: {} }), {});
   expect(found?.deletes).toContain("/var/lib/volumes/.corium-deleted/0a1b2c3d");
+});
+
+test("the plan of a reset says whether deleted data stays, and needs no copy of it", async () => {
+  const { host } = await createNode();
+  const volumes = await inspectVolumesBeforeReset(host, buildNodeDocument({ volumes: {} }), []);
+  const plan = (isWipingVolumes: boolean) =>
+    planVolumesAfterReset(volumes, {
+      isWipingVolumes,
+      isWipingDisks: false,
+      isFormattingSystem: false,
+      isClone: false,
+    });
+  expect(plan(false).kept.join()).toContain(`the deleted claim shop/db, in ${KEPT}`);
+  expect(plan(true).erased.join()).toContain(`the deleted claim shop/db, in ${KEPT}`);
+  expect(plan(true).erasedVolumes.map(({ path }) => path)).toEqual([FAKE_VOLUME]);
 });

@@ -48,6 +48,7 @@ test("lists the release's volumes in the plan, and removes nothing without that 
     claim("data", { annotations: HELM_ANNOTATIONS }),
     claim("logs", { annotations: HELM_ANNOTATIONS }),
     claim("keep", { annotations: { ...HELM_ANNOTATIONS, "helm.sh/resource-policy": "keep" } }),
+    { ...claim("local", { annotations: HELM_ANNOTATIONS }), spec: { storageClassName: "corium-local" } },
     claim("set-0", { labels: LABELS }),
     claim("set-1", { labels: LABELS, ownerReferences: [{ kind: "StatefulSet" }] }),
     claim("elsewhere", { labels: LABELS, namespace: "shop" }),
@@ -57,6 +58,7 @@ test("lists the release's volumes in the plan, and removes nothing without that 
   expect(volumes).toEqual([
     "volume claim apps/data is deleted, and its data is then PERMANENTLY LOST",
     "volume claim apps/keep and its data are kept",
+    "volume claim apps/local is deleted, and its data is ERASED after seven days, or earlier for lack of space",
     "volume claim apps/logs is deleted, and its volume is retained",
     "volume claim apps/set-0 and its data are kept",
     "volume claim apps/set-1 is deleted if its owner is deleted, and its data is then PERMANENTLY LOST",

@@ -102,7 +102,7 @@ export async function expectBlockRemovedAfterLastClaim(site: LifeSite): Promise<
   const isEmpty = async (...argv: readonly string[]): Promise<boolean> =>
     (await kubectl(site, ["get", ...argv, "-o", "name", "--ignore-not-found"])).trim() === "";
   await eventually("the volume to be deleted", () => isEmpty("pv"));
-  const usage = await runCctlOrThrow(site.lab.operator, ["disk", "usage", holderName(site)]);
+  const usage = await runCctlOrThrow(site.lab.operator, ["disk", "usage", holderName(site), "/var/lib/volumes"]);
   expect(usage).toContain("the data of deleted claims");
   await runCctlOrThrow(site.lab.operator, ["disk", "delete", holderName(site), DELETED_DATA, "--yes"]);
   expect((await onHolder(site, "ls -A /var/lib/volumes")).trim()).toBe("");
