@@ -179,7 +179,11 @@ export interface FirstBootRestore {
 /**
  * The response of `POST /v1/restore/overrule`, which unfences a controller so that it starts with its pre-restore data.
  */
-export type OverruleAnswer = { readonly starting: true };
+export interface OverruleAnswer {
+  readonly starting: true;
+  /** Why the destination of the volumes' copies does not know of the unfencing. The next volume backup tells it. */
+  readonly notRecorded?: string;
+}
 
 export interface GreetingBody {
   readonly text: string;

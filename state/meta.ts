@@ -14,6 +14,8 @@ export type StateMetadataKey =
    * service.
    */
   | "re-keyed"
+  /** Set by a first boot without an owner, until the node is claimed (supervisor/node/identity/late-claim.ts). */
+  | "late-claim"
   /**
    * A one-time consent to erase data that Corium created, with who gave it and when (supervisor/node/storage/wipe-own-consent.ts).
    */

@@ -1,7 +1,7 @@
 # This document sets up a single-node cluster, such as one machine in a shop.
 # Everything else has a default: Kubernetes keeps its data in a file-based store, pods use 10.244.0.0/16, and automatic
 # upgrades are off.
-# Provisioning starts immediately. Until it finishes, you can claim the machine with the code on its screen. To make the
+# Provisioning starts immediately. You can claim the machine at any time with the code on its screen. To make the
 # machine wait for the claim, set api: {enabled: true}.
 role: single
 node:

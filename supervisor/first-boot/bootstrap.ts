@@ -46,6 +46,7 @@ import { renewOsFromLiveMedia } from "./renew.ts";
 import { parseCmdline } from "../../config/kernel/cmdline.ts";
 import { readNodeWideWipeConsentTimeMs, consumeWipeOwnConsent } from "../node/storage/wipe-own-consent.ts";
 import { syncRevokedSshKeys } from "../../apply/revoked-ssh-keys.ts";
+import { decideLateClaim } from "../node/identity/late-claim.ts";
 import { recordRevocations } from "../../state/revocations.ts";
 import {
   startOrResumeBootstrapOperation,
@@ -136,6 +137,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
     if ((await wait(services, passed.value)) === "new-document") return bootstrapFromDisk(services);
   const run = await startOrResumeBootstrapOperation(services, "bootstrap");
   if (!run.ok) return bootstrapFailure(run.error);
+  decideLateClaim(state, passed.value.document, services.boot);
   const synced = await syncRevokedSshKeys(services);
   const provisioned = synced.ok ? await provision(services, passed.value, run.value) : synced;
   if (!provisioned.ok) return bootstrapFailure(provisioned.error, run.value);

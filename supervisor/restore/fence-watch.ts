@@ -24,7 +24,7 @@ export interface FenceWatchDependencies extends FencingDependencies, Pick<Watche
 }
 
 export interface FenceWatcher extends Watcher, Pick<RestorePeerChecker, "answer"> {
-  readonly overrule: (who: string) => Promise<Result<void, AppError>>;
+  readonly overrule: (who: string, beforeStart?: () => Promise<unknown>) => Promise<Result<void, AppError>>;
   readonly healthProblems: () => readonly HealthProblem[];
 }
 
@@ -82,9 +82,9 @@ export function createRestoreFenceWatcher(ports: FenceWatchDependencies): FenceW
       if (response !== undefined && (await readControllerFenceFile(ports)) !== undefined) loop.wake();
       return response;
     },
-    async overrule(who) {
+    async overrule(who, beforeStart) {
       if (k0s === "stopping") return fail("busy", "k0s is still being stopped", { hint: "try again in a minute" });
-      const unfenced = await unfenceController(ports, who).finally(loop.wake);
+      const unfenced = await unfenceController(ports, who, beforeStart).finally(loop.wake);
       // Until this node has made a backup, the newest ones are those of the restore that was overruled.
       if (unfenced.ok && document()?.backup !== undefined) await host.systemd.start(BACKUP_UNIT, { noBlock: true });
       return unfenced;

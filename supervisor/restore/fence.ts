@@ -35,13 +35,18 @@ export async function fenceController(node: FencingDependencies, order: FenceOrd
 
 /**
  * Lifts the fence and starts k0s on its old data. The data then counts as newer than the restore, so the node is not
- * fenced again.
+ * fenced again. `beforeStart` runs once the decision is recorded on this node.
  */
-export async function unfenceController(node: FencingDependencies, requesterName: string): StepResult {
+export async function unfenceController(
+  node: FencingDependencies,
+  requesterName: string,
+  beforeStart?: () => Promise<unknown>,
+): StepResult {
   const { host, paths, state } = node;
   const order = await readControllerFenceFile(node);
   if (order === undefined) return fail("not-stood-down", "this node is not fenced; nothing was changed");
   recordUnfenceTime(state.meta, host.clock.nowMs(), order.restoredAtMs);
+  await beforeStart?.();
   const released = await host.files.remove(fenceFilePath(paths));
   if (!released.ok) return released;
   const message = `${requesterName} unfenced this controller, overruling the restore on ${order.by}: k0s resumes with its pre-restore data`;

@@ -3,6 +3,7 @@ import { isClockSynced } from "../../provision/machine/read-clock.ts";
 import { createCurrentDocumentReader } from "../node/document/current-document.ts";
 import type { ApiAccessSettings } from "../node/document/own-document.ts";
 import { readApiAccessSettings } from "../node/document/own-document.ts";
+import { acceptsClaimInService } from "../node/identity/late-claim.ts";
 import { isAwaitingClaimAfterReKey } from "../node/identity/re-key.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
@@ -76,7 +77,7 @@ export async function watchDocumentApiSettings({
       return true;
     }
     // Once the node is claimed, even by bootstrap, the claim code is removed from the consoles.
-    const isMember = (): boolean => state.baseline.get() !== undefined && !isAwaitingClaimAfterReKey(state);
+    const isMember = (): boolean => state.baseline.get() !== undefined && !acceptsClaimInService(state);
     if (isClaimable && (state.claim.get() !== undefined || isMember())) {
       await enrollment?.close();
       isClaimable = false;
@@ -88,7 +89,7 @@ export async function watchDocumentApiSettings({
       if (isSettled && text === lastText) continue;
       lastText = text;
       next = await readApiAccessSettings(host, await findOwn(), {
-        isClaimed: isAwaitingClaimAfterReKey(state),
+        isClaimed: isAwaitingClaimAfterReKey(state) || state.baseline.get() !== undefined,
         signal,
       });
       isSettled = next.problem === undefined;

@@ -30,6 +30,7 @@ import { tryReadBootFacts, readHostnameAndOsInfo } from "../node/machine.ts";
 import { claimByBootMedia } from "../node/identity/media-claim.ts";
 import { warnAboutOtherInstallations } from "../node/storage/other-systems.ts";
 import { findNodeDocument, parseOwnDocument, readApiAccessSettings } from "../node/document/own-document.ts";
+import { acceptsClaimInService } from "../node/identity/late-claim.ts";
 import { isAwaitingClaimAfterReKey } from "../node/identity/re-key.ts";
 import { isResetInProgress } from "../node/lifecycle/reset-files.ts";
 import { removeOrphanedRestoreUploads } from "../restore/upload.ts";
@@ -277,7 +278,7 @@ async function feedWatchdogUntil(work: Promise<void>, notify: (message: string) 
 
 /** Once this is true, the document can no longer claim the node. */
 const isOwnerDecided = (state: NodeStateStore): boolean =>
-  state.claim.get() !== undefined || isAwaitingClaimAfterReKey(state);
+  (state.claim.get() ?? state.baseline.get()) !== undefined || isAwaitingClaimAfterReKey(state);
 
 async function openEnrollmentIfClaimable(
   host: Host,
@@ -290,7 +291,7 @@ async function openEnrollmentIfClaimable(
     stateProblem === undefined &&
     !(await isResetInProgress(host, paths)) &&
     state.claim.get() === undefined &&
-    (state.baseline.get() === undefined || isAwaitingClaimAfterReKey(state));
+    (state.baseline.get() === undefined || acceptsClaimInService(state));
   if (!isClaimable) {
     await host.files.remove(paths.enrollment);
     return undefined;

@@ -1,10 +1,14 @@
 import { expect, test } from "bun:test";
+import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
+import { ok } from "../../lib/core/result.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
 import { recordUnfenceTime } from "../../state/restored.ts";
 import { createFakeResticNode, FAKE_DESTINATION, FAKE_VOLUME } from "../../test/support/fake-restic.ts";
 import { unwrap } from "../../test/support/unwrap.ts";
 import { fenceFilePath } from "../node/lifecycle/fence-file.ts";
+import { createRestoreFenceWatcher } from "../restore/fence-watch.ts";
+import { fenceController } from "../restore/fence.ts";
 import { readRepositoryIdentity } from "./records.ts";
 import { planVolumeTask } from "./run-task.ts";
 import { createVolumeBackupStatusReader, findVolumeBackupProblems } from "./status.ts";
@@ -109,6 +113,27 @@ test.each([
   recordUnfenceTime(node.state.meta, node.host.clock.nowMs(), 1);
   await node.backUp();
   expect(await node.listProblems()).toEqual([...problems]);
+});
+
+test.each([true, false])("unfencing is recorded before k0s starts (destination works: %p)", async (isWorking) => {
+  const node = await createNode();
+  const { host, state, api } = node;
+  await node.backUp();
+  node.replace(-1000);
+  state.meta.set("in-service-at-ms", "0");
+  const ports = { host, state, paths: api.services.paths, emit() {}, document: () => undefined };
+  await fenceController(ports, { by: "n2", restoredAtMs: 1 });
+  Object.assign(api.services, { standDown: createRestoreFenceWatcher(ports) });
+  const recordsAtStart: number[] = [];
+  host.systemd.start = async () => (recordsAtStart.push(node.listTakeovers().length), ok(undefined));
+  const write = host.files.write.bind(host.files);
+  host.files.write = async (path, ...rest) =>
+    isWorking || !path.startsWith(FAKE_DESTINATION) ? write(path, ...rest) : fail("EIO", "disk I/O error");
+  const { status, json } = await api.call("POST", "/v1/restore/overrule", { json: {} });
+  expect([status, recordsAtStart, "notRecorded" in json]).toEqual([202, [isWorking ? 2 : 1], !isWorking]);
+  host.files.write = write;
+  await node.backUp();
+  expect([node.listTakeovers().length, await node.listProblems()]).toEqual([2, []]);
 });
 
 test("the restore of one volume is refused while its copies have forked", async () => {

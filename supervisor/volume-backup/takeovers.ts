@@ -23,6 +23,7 @@ import { findLastRunNumber, readRepositoryInfos } from "./sequence.ts";
 import { listSuccessors, type Takeover, TAKEOVER_FILE_PREFIX, takeoverFileName, takeoverSchema } from "./succession.ts";
 
 type Outcome<T> = Promise<Result<T, AppError>>;
+type SuccessionTask = Pick<VolumeTask, "host" | "state" | "baseline" | "location">;
 
 /** What a destination says about one cluster's machines. */
 interface DestinationRecords {
@@ -96,8 +97,8 @@ export async function recordTakeover(
   await writeRecordFile(destination.value, takeoverFileName(takeover), takeover);
 }
 
-/** Returns the takeover with which the first run after `cctl unfence` takes the volumes back, if it needs one. */
-function planTakingBack(task: VolumeTask, records: DestinationRecords, repository: string): Takeover | undefined {
+/** Returns the takeover with which `cctl unfence`, or else the next run, takes the volumes back, if it needs one. */
+function planTakingBack(task: SuccessionTask, records: DestinationRecords, repository: string): Takeover | undefined {
   const unfencedAtMs = readUnfenceTime(task);
   if (unfencedAtMs === undefined || unfencedAtMs === readVolumeBackupRecord(task.state, task.location).unfencedAtMs)
     return undefined;
@@ -109,12 +110,12 @@ function planTakingBack(task: VolumeTask, records: DestinationRecords, repositor
   return { ...takeover, predecessors: [...new Set([...takeover.predecessors, ...overruled])] };
 }
 
-function readUnfenceTime({ state }: VolumeTask): number | undefined {
+function readUnfenceTime({ state }: SuccessionTask): number | undefined {
   const dates = readClusterDataTimestamps(state.meta);
   return dates?.overruledAtMs === undefined ? undefined : dates.sinceMs;
 }
 
-function findOwnTakeover(task: VolumeTask, records: DestinationRecords, repository: string): Takeover | undefined {
+function findOwnTakeover(task: SuccessionTask, records: DestinationRecords, repository: string): Takeover | undefined {
   const stored = readOwnTakeover(task.state);
   if (stored === undefined) return undefined;
   // A clone of the system disk has the record, but a repository of its own.
@@ -130,8 +131,8 @@ function findOwnTakeover(task: VolumeTask, records: DestinationRecords, reposito
  * Returns the number that the run must exceed.
  */
 export async function updateSuccession(
-  task: VolumeTask,
-  { name, destination }: OwnRepository,
+  task: SuccessionTask,
+  { name, destination }: Pick<OwnRepository, "name" | "destination">,
   clusterId: string | undefined,
 ): Outcome<number> {
   const { state, location } = task;

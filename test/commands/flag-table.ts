@@ -39,7 +39,7 @@ export const PLAIN_FLAGS: Readonly<Record<string, string>> = {
   "pki revoke": "file, serial",
   reset: "confirm, no-backup",
   restart: "unit",
-  restore: "allow-version-skew, key, kubernetes, prefer, timeout, volume-data",
+  restore: "allow-version-skew, key, kubernetes, powered-off, prefer, timeout, volume-data",
   rollback: "settle, via",
   uncordon: "node",
   upgrade: "allow-downgrade, allow-missing-images, change-variant, parallel, retry-failed, settle, status, via",

@@ -117,7 +117,11 @@ async function restoreStepByStep(site: LifeSite): Promise<void> {
   const [origin, others] = [manifest.hostname, listNames(site).filter((name) => name !== manifest.hostname)];
   for (const name of listNames(site)) await runCctlOrThrow(operator, ["images", "push", name, POSTGRES_BUNDLE]);
   await runCctlOrThrow(operator, ["restore", origin, file, "--dry-run"]);
-  await operator.cctl(["restore", origin, file, "--yes", ...(others.length === 0 ? [] : ["--timeout", "1s"])], 600_000);
+  const confirmed = ["--powered-off", listNames(site).join(","), "--yes"];
+  await operator.cctl(
+    ["restore", origin, file, ...confirmed, ...(others.length === 0 ? [] : ["--timeout", "1s"])],
+    600_000,
+  );
   await site.apply(...(others.length === 0 ? [] : ["--replace", others.join(",")]));
 }
 

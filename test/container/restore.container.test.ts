@@ -59,7 +59,7 @@ const restore = (name: string, ...flags: readonly string[]) =>
 
 async function restoreToEnd(name: string, ...flags: readonly string[]): Promise<string> {
   const printed = await lab.operator.must(
-    ["restore", name, "backup.age", "--yes", ...flags],
+    ["restore", name, "backup.age", "--powered-off", "solo,c1,c2,c3", "--yes", ...flags],
     2 * FIRST_BOOT_TIMEOUT_MS,
   );
   expect(printed).toEndWith("finished: the workload is running\n");
@@ -171,6 +171,7 @@ describe("a single node", () => {
     const revision = await readRevision(current);
     await lab.destroy(current);
     current = spare;
+    expect((await restore(spare.name, "--yes")).stderr).toContain("not confirmed as powered off: solo");
     await restoreToEnd(spare.name);
     await expectRestored(spare, objects, ["solo"]);
     expect(await readRevision(spare)).toBeGreaterThan(revision + MANY_WRITES);

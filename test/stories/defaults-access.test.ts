@@ -4,10 +4,11 @@ import { revokedSshKeysPath, syncRevokedSshKeys } from "../../apply/revoked-ssh-
 import type { Exec } from "../../lib/core/ports.ts";
 import { SSH_UNIT } from "../../provision/parts/set-services.ts";
 import { SSH_KEYS_FILE } from "../../render/host-files.ts";
+import { decideLateClaim } from "../../supervisor/node/identity/late-claim.ts";
 import { createKubeconfigWatcher } from "../../supervisor/certificates/kubeconfig-watch.ts";
 import { type FakeGrants, fakeGrantStore } from "../support/fake-grant-store.ts";
 import { noPrograms } from "../support/run-cctl.ts";
-import { type ClusterSite, createClusterSite, KUBECONFIG } from "./cluster-site.ts";
+import { type ClusterSite, createClusterSite, KUBECONFIG, parseStoryDocument } from "./cluster-site.ts";
 import { activeFakeUnit } from "./story-node.ts";
 
 setDefaultTimeout(180_000);
@@ -158,4 +159,28 @@ describe("a revoked SSH key", () => {
     await run("operations w1");
     expect(canLogIn(BOB)).toEqual([false, false]);
   });
+});
+
+test.each([
+  ["accepts one claim with its code", {}, 0],
+  [
+    "stays closed if its system is encrypted",
+    { encryption: { devices: { state: "/dev/vda7", data: "/dev/vda8" }, unlockedBy: "tpm" } },
+    1,
+  ],
+] as const)("a node that started unattended %s", async (_, boot, status) => {
+  const node = await site.boot("s1", 41, { isClaimed: false });
+  const [code, text] = [node.code(), "role: single\nnode: { name: s1 }\n"];
+  const document = parseStoryDocument(text);
+  if (document === undefined) throw new Error("invalid document");
+  decideLateClaim(node.state, document, boot);
+  node.bootstrap(text);
+  const enroll = (given: string, more = "") =>
+    site.cctl(`enroll ${node.address} --code ${given} --fingerprint ${node.fingerprint}${more}`);
+  await enroll("0000-0000");
+  expect(node.state.claim.get()).toBeUndefined();
+  expect((await enroll(code)).status).toBe(status);
+  const owner = node.state.claim.get();
+  await run("pki init --dir other");
+  expect([(await enroll(code, " --dir other")).status === 0, node.state.claim.get()]).toEqual([false, owner]);
 });

@@ -25,7 +25,7 @@ import { Killed, MOUNT_TABLE, type TestMachine, createBlankMachine, renderDocume
 setDefaultTimeout(300_000);
 testSeed();
 
-const RESTORE = "restore n3 /n1.age --config /n3.yaml --yes";
+const RESTORE = "restore n3 /n1.age --config /n3.yaml --powered-off n1 --yes";
 const RESTORE_CLAIM = "volume restore n3 shop/db --no-backup --yes";
 const POD_MOUNT = "/var/lib/kubelet/pods/1f3a/volumes/kubernetes.io~local-volume/pvc-1";
 
@@ -354,7 +354,7 @@ describe("a node in service", () => {
   test("gets a missing volume back with its cluster, whatever a pod wrote into another, and an empty one on request", async () => {
     const node = await createNode();
     await shell(`rm -r ${PHOTOS}; mkdir -p ${DATABASE}/.corium-restore/.corium-restore/new`);
-    await expectCctl(node, "restore n3 /n1.age --yes");
+    await expectCctl(node, "restore n3 /n1.age --powered-off n1 --yes");
     expect([await describeTree(PHOTOS), existsSync(NEVER_COPIED)]).toEqual([TREES.photos, false]);
     expect(await expectCctl(node, `${RESTORE_CLAIM} --empty`, 1)).toContain("only for a claim whose volume is missing");
     await expectCctl(node, "volume restore n3 shop/new --empty --yes");

@@ -75,7 +75,11 @@ async function setUpRestore(
   host.put("/home/ann/.corium/backups.key", key.reveal(), { mode: 0o600 });
   host.put("/b.age", sealed.value.bytes);
   const restore = (flags: readonly string[], answers?: readonly string[]) =>
-    runCctl(host, ["restore", "n1", "/b.age", ...flags], answers === undefined ? {} : { answers });
+    runCctl(
+      host,
+      ["restore", "n1", "/b.age", "--powered-off", "N2", ...flags],
+      answers === undefined ? {} : { answers },
+    );
   return { host, peer, begun, restore, bytes: sealed.value.bytes };
 }
 
@@ -113,6 +117,17 @@ test.each([
   );
   const posts = peer.requests.filter(({ method, path }) => method === "POST" && path.startsWith("/v1/restore"));
   expect(posts.map(({ headers }) => headers.get("corium-kubernetes"))).toEqual([consent, consent]);
+});
+
+test("--yes is no consent to a controller that may still run", async () => {
+  const { host, begun } = await setUpRestore();
+  const restore = (flags: string, answers?: string[]) =>
+    runCctl(host, `restore n1 /b.age${flags}`.split(" "), answers && { answers });
+  for (const flags of [" --yes", " --yes --dry-run", " --yes --powered-off n3"]) {
+    const { status, err } = await restore(flags);
+    expect([status, err, begun()]).toEqual([1, expect.stringContaining("add --powered-off n2"), []]);
+  }
+  expect([(await restore(" --dry-run")).status, (await restore("", ["y"])).status]).toEqual([0, 0]);
 });
 
 test("shows what is lost, prompts, follows the restore and explains how to rejoin, without sending the key", async () => {

@@ -27,6 +27,7 @@ import { readClusterRecords } from "../../store/cluster-record.ts";
 import { isManagedMachine } from "../../store/managed-nodes.ts";
 import { withLaterControllers } from "./later-controllers.ts";
 import { CLUSTER_APPLY_NEXT_STEP, formatRehearsalPlan, formatRejoinInstructions, formatRestorePlan } from "./output.ts";
+import { POWERED_OFF_FLAG, readPoweredOffFlag, requirePoweredOff } from "./powered-off.ts";
 import { concludeRehearsal, refuseClusterMachine } from "./rehearsal.ts";
 import { isUnknownBodyField } from "../../client/too-old.ts";
 import { uploadBackup, verifyAndDecrypt } from "./upload.ts";
@@ -65,6 +66,7 @@ export const restoreCommand: CctlCommand = {
     BACKUP_KEY_FLAG,
     VOLUME_DATA_FLAG,
     PREFER_FLAG,
+    POWERED_OFF_FLAG,
     WORKLOAD_TIMEOUT_FLAG,
     { name: "rehearse", help: "Restore an isolated copy on a spare machine, without affecting the original" },
     { name: "kubernetes", help: "Allow a restore onto the next minor version of Kubernetes" },
@@ -110,6 +112,7 @@ async function restore(context: CctlContext, args: ParsedArguments): Promise<Res
       volumeData: { ...volumeData.value, prefer: prefer.value },
       timeoutMs: timeoutMs.value,
       prefer: prefer.value,
+      poweredOff: context.hasYesFlag ? readPoweredOffFlag(args) : undefined,
     };
     const earlier = await findRestoreToContinue(client, body);
     if (earlier === undefined)
@@ -126,6 +129,8 @@ export interface RestoreSession extends VolumeDataSession {
   readonly node: string;
   readonly timeoutMs: number | undefined;
   readonly prefer: RestorePreferences;
+  /** With `--yes`, the controllers that the operator confirms to be off. */
+  readonly poweredOff?: readonly string[] | undefined;
   /** The headers that allow another Kubernetes version than the backup's. */
   readonly consent: Readonly<Record<string, string>>;
 }
@@ -173,7 +178,9 @@ export async function planRestore(
   const subjects = [DATASTORE_SUBJECT, ...(volumeData?.items ?? []).map(({ name }) => name)];
   const preferred = checkPreferredSubjects(session.prefer, conflicts, subjects);
   if (preferred.ok) printWarnings(context.io, preferred.value);
-  const checks = [noStaleControllers, preferred, requireChoices(conflicts, { isShown: true })];
+  // The controllers that only the store knows are confirmed with --prefer.
+  const areOff = requirePoweredOff(withData.value.plan.former, session.poweredOff);
+  const checks = [noStaleControllers, preferred, requireChoices(conflicts, { isShown: true }), areOff];
   return ok({
     text:
       (plan.rehearsal ? formatRehearsalPlan : formatRestorePlan)(

@@ -19,6 +19,7 @@ import { escapeControlChars } from "../../output/printable.ts";
 import type { StrandedVolume } from "../../output/stranded-volumes.ts";
 import { findManagedNodes } from "../../store/managed-nodes.ts";
 import { formatRecoveryNextSteps, formatRecoveryPlan } from "./output.ts";
+import { POWERED_OFF_FLAG, readPoweredOffFlag } from "./powered-off.ts";
 import {
   checkAllNamedPoweredOff,
   checkNamesAreMembers,
@@ -37,12 +38,7 @@ export const clusterRecoverCommand: CctlCommand = {
   summary: "Rebuild a cluster that has lost quorum from one surviving controller",
   example: "cctl cluster recover node1 --powered-off node2,node3",
   flags: [
-    {
-      name: "powered-off",
-      value: "NAMES",
-      help: "Confirm that these controllers are off (--yes does not imply it)",
-      isRepeatable: true,
-    },
+    POWERED_OFF_FLAG,
     { name: "backup-file", value: "FILE", help: "Save the old data to FILE (default: in the current directory)" },
     WORKLOAD_TIMEOUT_FLAG,
     { name: "dry-run", help: "Check the other controllers and show the plan" },
@@ -51,7 +47,7 @@ export const clusterRecoverCommand: CctlCommand = {
 };
 
 async function recoverCluster(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const { positionals, flags, repeated } = args;
+  const { positionals, flags } = args;
   const timeoutMs = parseWorkloadTimeout(flags);
   if (!timeoutMs.ok) return timeoutMs;
   const file = flags.get("backup-file");
@@ -61,7 +57,7 @@ async function recoverCluster(context: CctlContext, args: ParsedArguments): Prom
   if (!inspected.ok) return inspected;
   const survivor = inspected.value;
   const { client, status, others } = survivor;
-  const poweredOff = (repeated?.get("powered-off") ?? []).flatMap((names) => names.toLowerCase().split(","));
+  const poweredOff = readPoweredOffFlag(args);
   const named = checkNamesAreMembers(survivor, poweredOff);
   const alone = named.ok ? await requireNoControllerRuns(context, survivor) : named;
   if (!alone.ok) return alone;

@@ -16,7 +16,7 @@ import { describeRequester } from "../../../state/requester.ts";
 import { recordConfirmedLink } from "../../first-boot/node-link.ts";
 import { recordConfirmedDisks } from "../../first-boot/confirmed-disks.ts";
 import { recordWipeOwnConsent } from "../../node/storage/wipe-own-consent.ts";
-import { isAwaitingClaimAfterReKey } from "../../node/identity/re-key.ts";
+import { acceptsClaimInService } from "../../node/identity/late-claim.ts";
 import { isProvisioning } from "../accept-document.ts";
 import { validateBody, readJsonBody } from "../body.ts";
 import { setClockFromEnrollingClient, CLIENT_TIME_HEADER } from "../clock.ts";
@@ -103,8 +103,9 @@ export async function handleNodeClaimRequest(
 
 function refuseIfClaimed(state: ApiServices["state"]): ErrorResponse | undefined {
   if (state.claim.get() !== undefined) return ALREADY_CLAIMED_RESPONSE;
-  // Invariant 2: a cluster member cannot be claimed over the network unless it was re-keyed at its console.
-  if (!isClusterMember(state) || isAwaitingClaimAfterReKey(state)) return undefined;
+  // Invariant 2: a cluster member cannot be claimed over the network unless it was re-keyed at its console, or has
+  // started without an owner.
+  if (!isClusterMember(state) || acceptsClaimInService(state)) return undefined;
   return problem(
     409,
     "this node is in service and can no longer be claimed over the network; use its console, or reset it",
@@ -237,6 +238,7 @@ async function claimNode(
     });
     if (!claimed.ok) return claimed;
     state.meta.remove("re-keyed");
+    state.meta.remove("late-claim");
     if (body.wipeOwn === true) recordWipeOwnConsent(state, { atMs: nowMs, by: describeRequester(requester) });
     if (body.document !== undefined) {
       state.documents.add({ text: body.document, atMs: nowMs, requester, origin: "enroll" });

@@ -89,11 +89,11 @@ async function expectPasswordHidden(site: LifeSite): Promise<void> {
 
 async function expectChartFileRestored(site: LifeSite): Promise<void> {
   const { operator } = site.lab;
-  await runCctlOrThrow(operator, ["backup", "s1", "--file", "backup.age", "--yes"]);
+  await runCctlOrThrow(operator, ["backup", "s1", "--file", "backup.age", "--powered-off", "s1", "--yes"]);
   await site.lab.destroy(site.node("s1"));
   await operator.must(["forget", "s1", "--yes"]);
   await site.bootAndClaim([MACHINE]);
-  await runCctlOrThrow(operator, ["restore", "s1", "backup.age", "--yes"]);
+  await runCctlOrThrow(operator, ["restore", "s1", "backup.age", "--powered-off", "s1", "--yes"]);
   const sha256 = sha256Of(readFileSync(join(operator.directory, "till.tgz")));
   expect(await site.node("s1").shell.must("sha256sum /etc/corium/secrets/chart-*")).toContain(sha256);
   expect(await readConfigMap(site, "till")).toBe("second");

@@ -120,7 +120,8 @@ export async function expectShopRestored(site: LifeSite, newName?: string): Prom
   const config = newName === undefined ? [] : ["--config", "renamed.yaml"];
   // After a rename without `cluster apply`, the store still lists the first machine as a controller.
   const prefer = backedUpName === "s1" ? [] : ["--prefer", "controllers=backup"];
-  const output = await runCctlOrThrow(operator, ["restore", name, file, ...config, ...prefer, "--yes"]);
+  const confirmed = ["--powered-off", backedUpName, "--yes"];
+  const output = await runCctlOrThrow(operator, ["restore", name, file, ...config, ...prefer, ...confirmed]);
   expect(output).toContain("default/shop: restored from the copy of");
   await expectRowsKept(site, rows);
 }

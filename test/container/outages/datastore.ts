@@ -114,7 +114,8 @@ export async function expectRestoreLeavesNoAlarm(site: LifeSite): Promise<void> 
   const [first = "", ...others] = listControllers(site);
   for (const name of others) await site.lab.destroy(site.node(name));
   site.file.machines = site.file.machines.filter(({ name }) => !others.includes(name));
-  expect(await runCctlOrThrow(operator, ["restore", first, BACKUP_FILE, "--yes"])).toContain("finished");
+  const command = ["restore", first, BACKUP_FILE, "--powered-off", others.join(","), "--yes"];
+  expect(await runCctlOrThrow(operator, command)).toContain("finished");
   await site.node(first).kubectl(["create", "configmap", crypto.randomUUID(), "-n", "default"]);
   expect(await operator.must(["events", first])).toContain("cleared the restored etcd's alarm NOSPACE");
   await expectWritableAndHealthy(site);

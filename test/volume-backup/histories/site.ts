@@ -229,7 +229,7 @@ export async function createSite(world: World, site: string) {
       retired.push(live);
       rivals.add(node);
       live = node;
-      // `cctl unfence` starts a backup. Until that has run, nothing at the destination shows the operator's decision.
+      // `cctl unfence` starts a backup.
       await backUp(Infinity);
     },
     /** The resets of older releases left a rehearsal's volumes on the spare. */
