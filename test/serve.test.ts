@@ -148,6 +148,27 @@ test("a node cannot be claimed during a reset, even though it has no owner", asy
   }
 });
 
+test.each([
+  ["started without an owner accepts a claim with its code", true, 200],
+  ["an older release installed without an owner accepts no claim", false, 409],
+])("a node in service that %s", async (_, isOpen, status) => {
+  const stateDir = newStateDir();
+  writeBootstrappedState(stateDir, "role: single\n", {
+    also: ({ meta }) => (isOpen ? meta.set("late-claim", "true") : undefined),
+  });
+  const daemon = await start(stateDir);
+  const { certificate } = await createOperatorCa({ commonName: "operators", nowMs: Date.now(), random: realRandom });
+  expect(existsSync(join(stateDir, "run/enrolment.json"))).toBe(isOpen);
+  const response = await fetch(`https://127.0.0.1:${daemon.port}/v1/enroll`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ code: isOpen ? daemon.enrollment().code : "0000-0000", operatorCA: certificate }),
+    tls: { rejectUnauthorized: false },
+  });
+  expect([response.status, existsSync(join(stateDir, "run/enrolment.json"))]).toEqual([status, false]);
+  expect(await stop(daemon)).toBe(0);
+});
+
 describe("a bootstrapped node", () => {
   /** Creates a state directory as bootstrap leaves it, with one rendered file. */
   const createBootstrappedState = (): { readonly stateDir: string; readonly rendered: string } => {
