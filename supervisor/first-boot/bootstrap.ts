@@ -137,7 +137,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
     if ((await wait(services, passed.value)) === "new-document") return bootstrapFromDisk(services);
   const run = await startOrResumeBootstrapOperation(services, "bootstrap");
   if (!run.ok) return bootstrapFailure(run.error);
-  decideLateClaim(state, passed.value.document, services.boot);
+  decideLateClaim(services.state, passed.value.document, services.boot);
   const synced = await syncRevokedSshKeys(services);
   const provisioned = synced.ok ? await provision(services, passed.value, run.value) : synced;
   if (!provisioned.ok) return bootstrapFailure(provisioned.error, run.value);
