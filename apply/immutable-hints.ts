@@ -21,7 +21,6 @@ export function findImmutableFieldHint(field: FieldChange, change: DocumentChang
   const { path } = field;
   const { running, proposal } = change;
   if (field.hint !== undefined) return field.hint;
-  if (/^zfs\b/.test(path)) return "this release has no ZFS, so remove the zfs block, and use raid and luks instead";
   if (isNewStorage(field))
     return "add it with `cctl disk add ADDR --file FILE`, using a document that changes nothing else";
   if (isTunnelField(listTunnelChanges(running, proposal), path))

@@ -6,7 +6,7 @@ afterEach(cleanUpApplyTestNodes);
 
 test("a plan shows the next run of a timer only if its settings change", async () => {
   const documentWith = (schedule: string, more = ""): string =>
-    `role: single\nnode: {name: n1}\nupgrades: {automatic: apply, schedule: ${schedule}}\n${more}`;
+    `role: single\nnode: {name: n1}\nupgrades: {automatic: apply, source: {url: https://localhost/corium}, schedule: ${schedule}}\n${more}`;
   const { fake, dependencies } = createApplyTestNode(documentWith("Sun 04:00"));
   fake.programs.set("systemd-analyze", () => "    Next elapse: Sat 2027-01-09 19:00:00 UTC\n");
   async function listNextRuns(text: string): Promise<readonly string[] | undefined> {

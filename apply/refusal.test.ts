@@ -23,7 +23,6 @@ test.each([
   ["cctl addon remove ADDR web", SINGLE + ADDON, SINGLE],
   ["cctl disk add ADDR", SINGLE + ADDON, SINGLE + DISK],
   ["cctl disk replace ADDR data", raidOf("B"), raidOf("C")],
-  ["has no ZFS", SINGLE, `${SINGLE}zfs: [{name: tank, vdevs: [{devices: [/dev/disk/by-id/a]}]}]`],
   ["only at its first boot", workerWith("a"), workerWith("b")],
   ["install the node again", `${SINGLE}install: {disk: {type: ssd}}`, `${SINGLE}install: {disk: {type: nvme}}`],
   ["--grow", workerWith("a"), `${workerWith("a")}cluster: {endpoint: 192.0.2.100}`],

@@ -7,14 +7,13 @@ import { collectSecretValues, maskKnownSecrets } from "./secrets/known-secrets.t
 import { withForeignFormHint } from "./findings/foreign-forms.ts";
 import { reparseFreeFormAsYaml11 } from "./yaml/free-form-maps.ts";
 import { getProblemSeverity } from "./messages/codes.ts";
-import { yamlErrorMessages } from "./messages/decode.ts";
 import { hasCommentBelow, addPasteArtifactHints } from "./findings/paste-artifacts.ts";
 import { formatDocumentPath, getValueAtPath, type DocumentFieldPath } from "./path.ts";
 import { VALIDATION_RULES } from "./rules/all.ts";
 import type { ValidationRuleContext } from "./rules/rule.ts";
 import { documentSchema, type PartiallyValidDocument, type DocumentBeforeDefaults } from "./schema/root.ts";
 import { declinesVolumeBackups } from "./schema/volume-coverage.ts";
-import { findKeysWithoutValue } from "./schema/empty-keys.ts";
+import { findEmptyKeyProblem, findKeysWithoutValue, hasCounterpart } from "./schema/empty-keys.ts";
 import { validateAgainstSchema } from "./findings/shape.ts";
 import { findSplitKernelArgs } from "./kernel/split-kernel-args.ts";
 import { maskSecretKeysInPath } from "./findings/displayed-keys.ts";
@@ -149,15 +148,17 @@ function decodeAndValidate(text: string | Uint8Array, options: ParseDocumentOpti
 }
 
 function findEmptyKeyProblems(decoded: DecodedYaml): readonly DocumentProblem[] {
-  return findKeysWithoutValue(documentSchema, decoded.root)
-    .filter(({ path, acceptsNull }) => !acceptsNull || isBlank(decoded, path))
-    .map(({ path, name, is }) => ({ ...yamlErrorMessages.valueless(name, is), path }));
+  return findKeysWithoutValue(documentSchema, decoded.root).flatMap(({ path, ...key }) => {
+    const facts = { isBlank: isBlank(decoded, path), losesNothing: hasCounterpart(decoded.root, path) };
+    const found = findEmptyKeyProblem(key, facts);
+    return found === undefined ? [] : { ...found, path };
+  });
 }
 
-const isBlank = ({ root, places }: DecodedYaml, path: DocumentFieldPath): boolean =>
+export const isBlank = ({ root, places }: DecodedYaml, path: DocumentFieldPath): boolean =>
   getValueAtPath(root, path) === null && (places.get(formatDocumentPath(path))?.source ?? "") === "";
 
-/** Drops the warning about a missing or unfilled value, if there is an error at, above or below its key. */
+/** Drops the finding about a missing or unfilled value, if there is another error at, above or below its key. */
 function dropSupersededWarnings(problems: readonly DocumentProblem[]): readonly DocumentProblem[] {
   const isValidAt = createValidityCheck(listErrorPaths(problems));
   return problems.filter(({ code, path }) => (code !== "no-value" && code !== "unfilled-value") || isValidAt(path));

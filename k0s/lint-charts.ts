@@ -135,7 +135,7 @@ function findInexactVersion(name: string, reference: string, version: string | u
 }
 
 /**
- * Warns about repository fields that k0s would misread. The findings never quote a value, because it may be a password.
+ * Refuses repository fields that k0s would misread. The findings never quote a value, because it may be a password.
  */
 export function lintHelmRepositories(config: unknown, { addons, k0s }: Document): readonly Finding[] {
   const repositories = getValueAtPath(config, REPOSITORIES);
@@ -149,7 +149,7 @@ export function lintHelmRepositories(config: unknown, { addons, k0s }: Document)
       const value = repository[key];
       if (typeof value !== "string" || value === "" || parsePastedString(value) !== undefined) continue;
       findings.push({
-        severity: "warning",
+        severity: "error",
         code: "chart-not-text",
         path: formatDocumentPath([...start, key]),
         message: `k0s does not parse this ${key} as a plain string, which can block every add-on in the cluster`,

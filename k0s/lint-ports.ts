@@ -1,7 +1,8 @@
 /**
- * Warns about k0s components whose ports collide. k0s accepts such a configuration, but one of the components never
+ * Refuses k0s components whose ports collide. k0s accepts such a configuration, but one of the components never
  * starts.
  */
+import type { Document } from "../config/document.ts";
 import { formatDocumentPath, getValueAtPath } from "../config/path.ts";
 import type { Finding } from "../lib/core/finding.ts";
 
@@ -48,7 +49,10 @@ function pathIn(patch: unknown, at: readonly string[]): string {
   return formatDocumentPath(["k0s", "patch", ...at.slice(0, length)]);
 }
 
-export function lintK0sPorts(config: unknown, patch: unknown): readonly Finding[] {
+export function lintK0sPorts(config: unknown, { role, api, k0s: { patch } }: Document): readonly Finding[] {
+  // The owner is undefined for Corium's API. k0s runs neither konnectivity nor the join API on a single node.
+  const isListening = (owner: Listener | undefined): boolean =>
+    owner === undefined ? api?.enabled !== false : role !== "single" || owner.at.at(-1) === "port";
   return listenersOf(config).flatMap((listeners) => {
     const taken = new Map<unknown, Listener | undefined>([[CORIUM_API_PORT, undefined]]);
     return listeners.flatMap((current): readonly Finding[] => {
@@ -62,7 +66,7 @@ export function lintK0sPorts(config: unknown, patch: unknown): readonly Finding[
       const owner = first?.what ?? "the node's Corium API";
       return [
         {
-          severity: "warning",
+          severity: isListening(first) && isListening(current) ? "error" : "warning",
           code: "port-taken",
           path: pathIn(patch, at),
           message: `${current.what} would listen on port ${String(current.port)}, which is already used by ${owner}`,

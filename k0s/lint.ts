@@ -85,7 +85,7 @@ const NODE_BITS = 16;
 const NODE_MASK = 117;
 
 /**
- * Warns about an IPv6 pod range that cannot be split among nodes. The controller manager would crash in a loop, so no
+ * Refuses an IPv6 pod range that cannot be split among nodes. The controller manager would crash in a loop, so no
  * node would join and no deployment would work.
  */
 function lintPodRange(config: unknown): readonly Finding[] {
@@ -99,7 +99,7 @@ function lintPodRange(config: unknown): readonly Finding[] {
   if (prefix <= mask && mask - prefix <= NODE_BITS) return [];
   return [
     {
-      severity: "warning",
+      severity: "error",
       code: "pod-range",
       path: formatDocumentPath(["k0s", "patch", ...at, "IPv6podCIDR"]),
       message: `cannot allocate node ranges from ${range}: each node gets a /${mask}, and the pod range must be 0 to ${NODE_BITS} bits larger`,
@@ -161,11 +161,12 @@ const withSampleSecrets = (value: unknown): unknown =>
   );
 
 /**
- * Lints a rendered ClusterConfig. All findings are warnings, because `k0s config validate` on the node makes the final
- * decision. Paths refer to the document, so every command reports the same. If `isAddressKnown` is false, the address
+ * Lints a rendered ClusterConfig. What the schema refuses is a warning, because `k0s config validate` on the node makes
+ * the final decision. Paths refer to the document, so every command reports the same. If `isAddressKnown` is false, the address
  * that only the node knows is not reported as missing.
  */
-export function lintClusterConfig(config: unknown, patch: unknown, isAddressKnown: boolean): readonly Finding[] {
+export function lintClusterConfig(config: unknown, document: Document, isAddressKnown: boolean): readonly Finding[] {
+  const { patch } = document.k0s;
   const isKnownOnlyOnNode = ({ kind, path }: K0sSchemaViolation): boolean =>
     !isAddressKnown && kind === "missing" && formatDocumentPath(path) === `${VRRP}.unicastSourceIP` && isModelled(path);
   const isModelled = (path: K0sConfigFieldPath): boolean => getValueAtPath(patch, path.slice(0, -1)) === undefined;
@@ -175,7 +176,7 @@ export function lintClusterConfig(config: unknown, patch: unknown, isAddressKnow
   const findings = violations.map((found) => toFinding(patch, found));
   return [
     ...findings,
-    ...lintK0sPorts(config, patch),
+    ...lintK0sPorts(config, document),
     ...lintPodRange(config),
     ...lintPinnedImages(patch),
     ...lintPatchFiles(patch),

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { lintClusterConfig } from "./lint.ts";
+import { checkDocumentOffline } from "../offline/check-document.ts";
 import { listUnmanagedPatchFiles } from "./patch-files.ts";
 
 test("lists the input files of every program, in extraArgs and rawArgs", () => {
@@ -33,15 +33,19 @@ test("leaves out outputs, other values, and the files of the image, of k0s and o
   expect(listUnmanagedPatchFiles({ spec: { api: { extraArgs } } })).toEqual([]);
 });
 
-test("validation warns at the argument", () => {
-  const patch = { spec: { api: { extraArgs: { "encryption-provider-config": "/var/lib/k0s/encryption.yaml" } } } };
-  const config = { apiVersion: "k0s.k0sproject.io/v1beta1", kind: "ClusterConfig", ...patch };
-  expect(lintClusterConfig(config, patch, true)).toMatchObject([
+test.each([
+  ["/var/lib/k0s/encryption.yaml", "error"],
+  ["/run/encryption.yaml", "error"],
+  ["/var/lib/k0s/pki/encryption.yaml", "warning"],
+  ["/etc/encryption.yaml", "warning"],
+])("%s gets one %s at the argument", (file, severity) => {
+  const text = `role: single\nk0s: { patch: { spec: { api: { extraArgs: { encryption-provider-config: ${file} } } } } }\n`;
+  expect(checkDocumentOffline(text, { file: "node.yaml", nowMs: 0 }).findings).toMatchObject([
     {
-      severity: "warning",
+      severity,
       code: "unmanaged-file",
       path: expect.stringContaining("encryption-provider-config"),
-      message: expect.stringContaining("/var/lib/k0s/encryption.yaml"),
+      message: expect.stringContaining(file),
     },
   ]);
 });

@@ -21,18 +21,22 @@ export const listUnmanagedPatchFiles = (patch: unknown): readonly string[] => [
   ...new Set(listPatchArguments(patch).flatMap(listUnmanagedFiles)),
 ];
 
+/** An image or a backup can bring a file to these places. Nothing brings one to a data or a temporary directory. */
+const mayBeProvided = (file: string): boolean =>
+  file.startsWith(`${K0S_DATA_DIR}/pki/`) || /^\/(?!(?:var|run|tmp)\/)/.test(file);
+
 function hintFor({ name }: PatchArgument): string {
   if (name === "encryption-provider-config")
-    return "keep a copy of the file, because no Secret in a backup can be read without it";
+    return `use kubernetes.encryptSecrets instead, or put the file in ${K0S_DATA_DIR}/pki and keep a copy, because no Secret in a backup can be read without it`;
   if (name === "audit-policy-file") return "use kubernetes.audit instead, or put the file in your image";
   if (name === "oidc-ca-file") return "put the CA in trust.certificates instead";
-  return "put the file in your image, or keep a copy for each new or restored controller";
+  return `put the file in your image, or in ${K0S_DATA_DIR}/pki of each controller and keep a copy`;
 }
 
 export const lintPatchFiles = (patch: unknown): readonly Finding[] =>
   listPatchArguments(patch).flatMap((argument) =>
     listUnmanagedFiles(argument).map((file) => ({
-      severity: "warning",
+      severity: mayBeProvided(file) ? "warning" : "error",
       code: "unmanaged-file",
       path: formatDocumentPath(argument.field),
       message: `Corium does not manage ${file}, so it can be missing after a reboot, a join or a restore, and Kubernetes then does not start`,

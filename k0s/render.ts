@@ -61,7 +61,7 @@ export function lintK0sSettings(document: Document, addresses: FirstBootChoices[
   // A node without a role renders nothing, but its patch is still linted so that mistakes show early.
   if (document.role === "worker" || (document.role === undefined && Object.keys(patch).length === 0)) return [];
   const patched = buildPatchedClusterConfig(document, addresses);
-  const findings = lintClusterConfig(patched, patch, addresses.unicastSourceIp !== undefined);
+  const findings = lintClusterConfig(patched, document, addresses.unicastSourceIp !== undefined);
   if (document.role === undefined) return findings;
   const config = buildClusterConfig(document, addresses);
   return [

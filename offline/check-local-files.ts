@@ -4,7 +4,7 @@ import { listChartFiles } from "../config/kubernetes/chart-files.ts";
 import { CLUSTER_FILE_KEYS } from "../config/cluster/detect.ts";
 import type { Document } from "../config/document.ts";
 import { addonValidationMessages } from "../config/messages/addons.ts";
-import { DOCUMENT_FINDING_CODES, problem, type ValidationProblem } from "../config/messages/codes.ts";
+import { getProblemSeverity, problem, type ValidationProblem } from "../config/messages/codes.ts";
 import { documentSchema } from "../config/schema/root.ts";
 import { checkSecretContent, isSecretContentField } from "../config/secrets/secret-content.ts";
 import {
@@ -40,7 +40,8 @@ export async function checkLocalFiles(
   const references = [...decoded.places].filter(([path]) => /\.(?:chart|file|authFile)$/.test(path));
   return problems.map(([written, found]) => {
     const [path = "", place] = references.find(([, each]) => each.source === written) ?? [];
-    const { severity } = DOCUMENT_FINDING_CODES[found.code];
+    // A file may be encrypted in a checkout that only validates, and a real password may look like a variable.
+    const severity = getProblemSeverity(found, true);
     return { severity, path, ...found, ...decoded.positionOf(place?.value ?? 0) };
   });
 }

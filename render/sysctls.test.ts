@@ -96,9 +96,9 @@ test.each([
   expect(parse(text).findings.map(({ message }) => message)).toContain(`expected ${wanted}, got a map`);
 });
 
-test("warns about a parameter without a value", () => {
+test("refuses a parameter without a value", () => {
   expect(parseDocument(documentWith("vm.swappiness: "), { nowMs: 0 }).findings).toMatchObject([
-    { severity: "warning", code: "no-value", path: 'node.sysctls["vm.swappiness"]' },
+    { severity: "error", code: "no-value", path: 'node.sysctls["vm.swappiness"]' },
   ]);
 });
 

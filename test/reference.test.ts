@@ -7,7 +7,7 @@ import { KNOWN_KERNEL_ARGUMENTS } from "../config/kernel/cmdline.ts";
 import { CLOUD_INIT_MERGED_CONFIG_PATH } from "../config/sources/find-document.ts";
 import { explainAllFields } from "../config/explain.ts";
 import { getFieldMeta } from "../config/schema/meta.ts";
-import { parseDocument } from "../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../config/load.ts";
 import { DOCUMENT_FINDING_CODES, type DocumentFindingCode } from "../config/messages/codes.ts";
 import { getValueAtPath, isSecretFieldPath } from "../config/path.ts";
 import { documentSchema } from "../config/schema/root.ts";
@@ -87,7 +87,7 @@ describe("every field of the schema", () => {
   });
 
   test("with a default documents the value that the parser fills in", () => {
-    const given = parseDocument(EVERY_BLOCK, { nowMs: 0 });
+    const given = parseDocument(EVERY_BLOCK, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
     const minimal = parseDocument("role: controller\n", { nowMs: 0 });
     const problems = explainAllFields().flatMap(({ pattern, default: documentedDefault }) => {
       const isGiven = valueAt(given.raw, pattern) !== undefined;
@@ -108,8 +108,9 @@ describe("every field of the schema", () => {
     const blocks = explainAllFields().filter(({ pattern }) => !/[.[]/.test(pattern));
     const example = (pattern: string): unknown => blocks.find((block) => block.pattern === pattern)?.examples[0];
     const whole = Object.fromEntries(blocks.map(({ pattern }) => [pattern, example(pattern)]));
-    const { findings, document } = parseDocument(JSON.stringify({ ...whole, role: "controller+worker" }), { nowMs: 0 });
-    expect(findings.map(({ code }) => code)).toEqual(["not-yet"]);
+    const text = JSON.stringify({ ...whole, role: "controller+worker" });
+    expect(parseDocument(text, { nowMs: 0 }).findings.map(({ code }) => code)).toEqual(["not-yet"]);
+    const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
     expect(Object.keys(document ?? {}).length).toBe(blocks.length);
   });
 

@@ -120,6 +120,10 @@ A finding gives the file, the line and column (counted from 1, as editors do), t
 followed by a hint. With \`--output json\` the fields are \`severity code path line column message hint\`. One error
 rejects the whole document; a warning does not. Findings never contain secrets.
 
+Some errors are only warnings where the value may be meant, such as \`unstable-device\` without \`wipe\`, or \`no-value\` for a
+list. An error that an earlier release accepted is a warning for a value that a node already runs, that a restored backup
+has, or that a replaced machine may have had.
+
 ${markdownTable(["code", "severity", "meaning"], codes)}
 
 ## Messages

@@ -193,7 +193,10 @@ describe("a bootstrapped node", () => {
     const { stateDir, rendered } = createBootstrappedState();
     const daemon = await start(stateDir);
     const config = join(stateDir, "config.yaml");
-    writeFileSync(config, "role: single\nupgrades: { automatic: download }\n");
+    writeFileSync(
+      config,
+      "role: single\nupgrades: { automatic: download, source: { url: https://localhost/corium } }\n",
+    );
     await waitForEvent(daemon, "config-pending", config);
     writeFileSync(config, "role: single\n");
     await waitForEvent(daemon, "config-in-sync", "");

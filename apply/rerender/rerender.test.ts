@@ -27,7 +27,7 @@ const SITE = "/var/lib/k0s/manifests/site/ns.yaml";
 const TIMER = "/etc/systemd/system/corium-upgrade.timer";
 const DOCUMENT = `role: single
 node: {name: n1}
-upgrades: {automatic: download}
+upgrades: {automatic: download, source: {url: https://localhost/corium}}
 manifests:
   - name: site
     files: [{name: ns.yaml, content: "apiVersion: v1\\nkind: Namespace\\nmetadata: {name: site}\\n"}]

@@ -13,7 +13,7 @@ import type { ApplyOutcome } from "./model.ts";
 
 const BEFORE = "role: controller\nnode: {name: n1}\ncluster: {name: shop, endpoint: api.example.com}\n";
 const ADDON = `${BEFORE}addons:\n  - {name: ingress, chart: "oci://r.example.com/ingress"}\n`;
-const TIMER = `${BEFORE}upgrades: {automatic: download}\n`;
+const TIMER = `${BEFORE}upgrades: {automatic: download, source: {url: https://localhost/corium}}\n`;
 const requester = { kind: "local" } as const;
 const decidedBy = { connection: 1, isFromNewCa: false } as const;
 afterEach(cleanUpApplyTestNodes);

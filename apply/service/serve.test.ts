@@ -119,7 +119,9 @@ test("reports in the plan the manual edits that it will overwrite, and saves the
     [`${BEFORE}# mine too\n`, 0o600],
   ]);
   // The file matches the baseline again, so the next plan reports no manual edit.
-  const next = await post(node, `${ADDON}upgrades: {automatic: download}\n`, { isDryRun: true });
+  const next = await post(node, `${ADDON}upgrades: {automatic: download, source: {url: https://localhost/corium}}\n`, {
+    isDryRun: true,
+  });
   expect(next.kind === "answer" && next.answer.consequences.join()).not.toContain("by hand");
 });
 

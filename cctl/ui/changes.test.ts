@@ -15,7 +15,7 @@ import {
 setDefaultTimeout(60_000);
 
 const base = uiNodeDocument("n1");
-const changed = `${base}upgrades: { automatic: download }\n`;
+const changed = `${base}upgrades: { automatic: download, source: { url: https://localhost/corium } }\n`;
 
 let site: UiTestSite;
 let node: StoryNode;
@@ -41,7 +41,7 @@ async function applyAtTerminal(document: string, ...flags: string[]): Promise<vo
 }
 
 test("applies only the most recently shown plan, only once, and only after the node's name is typed", async () => {
-  const earlier = await plan(`${base}upgrades: { automatic: apply }\n`);
+  const earlier = await plan(`${base}upgrades: { automatic: apply, source: { url: https://localhost/corium } }\n`);
   const { id } = await plan(changed);
   await expect(apply(earlier.id)).rejects.toThrow("create a new plan");
   for (const typed of ["", "yes", "n2"])
@@ -54,7 +54,7 @@ test("applies only the most recently shown plan, only once, and only after the n
 
 test("refuses a plan if someone else applied a change after it was shown", async () => {
   const { id } = await plan(changed);
-  const theirs = `${base}upgrades: { automatic: apply }\n`;
+  const theirs = `${base}upgrades: { automatic: apply, source: { url: https://localhost/corium } }\n`;
   await applyAtTerminal(theirs);
   await expect(apply(id)).rejects.toThrow("another document was applied in the meantime");
   expect(recorded()).toBe(theirs);

@@ -1,10 +1,11 @@
 /** Sets aside the errors of a cluster file that do not apply to a value which a node already runs. */
 import { type Finding, hasErrors } from "../../lib/core/finding.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, type ParseDocumentOptions, type ParsedDocument } from "../load.ts";
-import { formatDocumentPath } from "../path.ts";
-import type { DecodedYaml } from "../yaml/yaml.ts";
+import { getProblemSeverity } from "../messages/codes.ts";
+import { type DocumentFieldPath, formatDocumentPath } from "../path.ts";
+import type { DecodedYaml, DocumentProblem } from "../yaml/yaml.ts";
 import { toFileFinding } from "./findings.ts";
-import type { ClusterMachine, ClusterMesh } from "./model.ts";
+import { type ClusterMachine, type ClusterMesh, isControllerMachine } from "./model.ts";
 import { findAddressConflicts } from "./shared-addresses.ts";
 
 export interface ClusterFileOptions extends ParseDocumentOptions {
@@ -50,4 +51,45 @@ export function checkAddressConflicts(
         deferred.get(machine)?.push({ finding, field: formatDocumentPath(field), isAddressConflict: true });
   }
   return { machines: [...deferred].map(([machine, deferredErrors]) => ({ ...machine, deferredErrors })), conflicts };
+}
+
+/** Returns true for an error that an earlier release accepted. */
+export const mayBeRunning = (problem: DocumentProblem): boolean =>
+  getProblemSeverity(problem, true) !== getProblemSeverity(problem, false);
+
+/** Returns the field of this machine's document that a place in the file sets. Lists merge, so they count as a whole. */
+function findDocumentField(path: DocumentFieldPath, machine: ClusterMachine): string | undefined {
+  const [block, index] = path;
+  if (block === "mesh" || block === "hub") return "wireguard";
+  const isOwn = block === "machines" && index === machine.index;
+  if (!isOwn && block !== "all" && block !== (isControllerMachine(machine) ? "controllers" : "workers"))
+    return undefined;
+  const field = path.slice(isOwn ? 3 : 1);
+  const list = field.findIndex((part) => typeof part === "number");
+  return formatDocumentPath(list < 0 ? field : field.slice(0, list));
+}
+
+/** Reports or defers the errors in the file's own text, which the machines' documents no longer show. */
+export function checkBlockProblems(
+  decoded: DecodedYaml,
+  problems: readonly DocumentProblem[],
+  machines: readonly ClusterMachine[] = [],
+  { nowMs, defersErrors, file }: ClusterFileOptions,
+): { readonly machines: readonly ClusterMachine[]; readonly findings: readonly Finding[] } {
+  const found = problems.map((problem) => ({
+    ...problem,
+    finding: { ...toFileFinding(decoded, problem), ...(file && { file }) },
+  }));
+  if (Object.is(nowMs, NOW_MS_FOR_APPLIED_DOCUMENT))
+    return { machines, findings: found.map(({ finding }) => ({ ...finding, severity: "warning" })) };
+  if (defersErrors !== true || machines.length === 0)
+    return { machines, findings: found.map(({ finding }) => finding) };
+  const withErrors = (machine: ClusterMachine): ClusterMachine => {
+    const errors = found.flatMap(({ path, finding }) => {
+      const field = findDocumentField(path, machine);
+      return field === undefined ? [] : { field, finding };
+    });
+    return { ...machine, deferredErrors: [...(machine.deferredErrors ?? []), ...errors] };
+  };
+  return { machines: machines.map(withErrors), findings: [] };
 }

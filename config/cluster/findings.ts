@@ -2,7 +2,7 @@
 import type { Finding } from "../../lib/core/finding.ts";
 import { maskSecretKeysInPath } from "../findings/displayed-keys.ts";
 import { locateProblem } from "../load.ts";
-import { DOCUMENT_FINDING_CODES } from "../messages/codes.ts";
+import { getProblemSeverity } from "../messages/codes.ts";
 import { type DocumentFieldPath, formatDocumentPath } from "../path.ts";
 import type { DecodedYaml, DocumentProblem } from "../yaml/yaml.ts";
 import { isControllerMachine, type MachineEntry } from "./model.ts";
@@ -15,7 +15,7 @@ const formatFilePath = (path: DocumentFieldPath): string =>
 export function toFileFinding(decoded: DecodedYaml, problem: DocumentProblem): Finding {
   const { code, message, hint, path } = problem;
   return {
-    severity: DOCUMENT_FINDING_CODES[code].severity,
+    severity: getProblemSeverity(problem, false),
     code,
     path: formatFilePath(path),
     message,

@@ -3,13 +3,13 @@ import type * as z from "zod";
 import { type Finding, hasErrors } from "../../lib/core/finding.ts";
 import { collectSecretValues, maskKnownSecrets } from "../secrets/known-secrets.ts";
 import { type LimitedFindings, limitFindings } from "../findings/limit-findings.ts";
-import { locateProblem, parseDocument } from "../load.ts";
+import { isBlank, locateProblem, parseDocument } from "../load.ts";
 import { clusterFileHints, clusterFileMessages } from "../messages/cluster-file.ts";
 import { isControllerMachine } from "./model.ts";
 import { isMacAddress, normalizeInterfaceMatch } from "../values/names.ts";
 import { addPasteArtifactHints } from "../findings/paste-artifacts.ts";
 import { type DocumentFieldPath, formatDocumentPath, getValueAtPath } from "../path.ts";
-import { findKeysWithoutValue } from "../schema/empty-keys.ts";
+import { findEmptyKeyProblem, findKeysWithoutValue } from "../schema/empty-keys.ts";
 import { type DeepReadonlyDefined, documentSchema } from "../schema/root.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { validateAgainstSchema } from "../findings/shape.ts";
@@ -17,7 +17,14 @@ import { findSplitKernelArgs } from "../kernel/split-kernel-args.ts";
 import { explainEncryptedFile } from "../secrets/unfilled-secret.ts";
 import { type DecodedYaml, decodeYamlDocument, type DocumentProblem } from "../yaml/yaml.ts";
 import { checkMachineList, checkMesh, checkSharedSettings, checkWorkerRanges } from "./checks.ts";
-import { checkAddressConflicts, checkDeferring, type ClusterFileOptions, type DocumentCheck } from "./defer.ts";
+import {
+  checkAddressConflicts,
+  checkBlockProblems,
+  mayBeRunning,
+  checkDeferring,
+  type ClusterFileOptions,
+  type DocumentCheck,
+} from "./defer.ts";
 import { CLUSTER_FILE_KEYS } from "./detect.ts";
 import { groupMachineFindings, identifyFinding, type MachineFinding, toFileFinding, traceFinding } from "./findings.ts";
 import { completeDocument } from "./generate.ts";
@@ -67,16 +74,26 @@ export function parseClusterFile(
 ): ParsedClusterFile {
   const decoded = decodeYamlDocument(text, CLUSTER_FILE_KEYS);
   const { problems, outline } = readOutline(decoded);
-  const findings = problems.map((problem) => toFileFinding(decoded, problem));
+  const findings = problems.filter((one) => !mayBeRunning(one)).map((problem) => toFileFinding(decoded, problem));
+  const spared = problems.filter(mayBeRunning);
   const checked =
     outline && !hasErrors(findings)
       ? checkMachines(decoded, outline, readTree(text), checkDocument, options)
       : undefined;
-  const all = finishFindings([...findings, ...(checked?.findings ?? [])], decoded, options.file);
+  const later = checkBlockProblems(
+    decoded,
+    [...spared, ...(checked?.spared ?? [])],
+    checked?.cluster?.machines,
+    options,
+  );
+  const all = finishFindings([...findings, ...(checked?.findings ?? []), ...later.findings], decoded, options.file);
   const limited = limitFindings(explainEncryptedFile(addPasteArtifactHints(all, text), text));
   return checked?.cluster === undefined || hasErrors(all)
     ? limited
-    : { ...limited, cluster: { ...checked.cluster, ...(options.file && { file: options.file }) } };
+    : {
+        ...limited,
+        cluster: { ...checked.cluster, machines: later.machines, ...(options.file && { file: options.file }) },
+      };
 }
 
 function readOutline(decoded: DecodedYaml): {
@@ -100,7 +117,12 @@ function readOutline(decoded: DecodedYaml): {
   const refused = new Set(shape.map(({ path }) => formatDocumentPath(path)));
   const valueless = findKeysWithoutValue(clusterFileOutlineSchema, root)
     .filter(({ path }) => !refused.has(formatDocumentPath(path)))
-    .map(({ path, name, is }) => ({ ...yamlErrorMessages.valueless(name, is), path }));
+    .flatMap(({ path, ...key }) => {
+      // A block may have no fields, and a machine that lacks what it needs is reported by itself.
+      const losesNothing = path[0] !== "mesh" && path[0] !== "hub";
+      const found = findEmptyKeyProblem(key, { isBlank: isBlank(decoded, path), losesNothing });
+      return found === undefined ? [] : { ...found, path };
+    });
   return {
     problems: [
       ...decoded.problems.map(withClusterFileWording),
@@ -167,7 +189,11 @@ function checkMachines(
   file: Tree,
   checkDocument: DocumentCheck,
   options: ClusterFileOptions,
-): { readonly findings: readonly Finding[]; readonly cluster?: ClusterFile } {
+): {
+  readonly findings: readonly Finding[];
+  readonly spared?: readonly DocumentProblem[];
+  readonly cluster?: ClusterFile;
+} {
   const mesh: ClusterMesh | undefined = outline.mesh && { ...MESH_DEFAULTS, ...outline.mesh };
   const problems: DocumentProblem[] = [];
   const entries = mergeMachines(outline, file, mesh, (problem) => problems.push(problem));
@@ -195,7 +221,7 @@ function checkMachines(
   });
   const { machines, conflicts } = checkAddressConflicts(decoded, parsed, mesh, options);
   const findings = [
-    ...problems,
+    ...problems.filter((one) => !mayBeRunning(one)),
     ...checkMachineList(entries, (path) => positionOf(path).line),
     ...(mesh === undefined ? [] : checkMesh(mesh, entries)),
     ...checkHub(outline.hub, mesh, machines),
@@ -207,6 +233,7 @@ function checkMachines(
   const name = machines[0]?.settings.cluster.name ?? "";
   return {
     findings: [...groupMachineFindings(found, entries), ...findings, ...conflicts],
+    spared: problems.filter(mayBeRunning),
     cluster: { name, ...(mesh === undefined ? {} : { mesh }), ...(outline.hub && { hub: outline.hub }), machines },
   };
 }

@@ -1,9 +1,8 @@
 /** Merges the blocks of a cluster file into the fields of one machine. */
 import type * as z from "zod";
-import { yamlErrorMessages } from "../messages/decode.ts";
 import { normalizeInterfaceMatch } from "../values/names.ts";
 import { API_SERVER_FIELDS } from "../kubernetes/patch-arguments.ts";
-import { getFieldMeta } from "../schema/meta.ts";
+import { findEmptyKeyProblem } from "../schema/empty-keys.ts";
 import { documentSchema } from "../schema/root.ts";
 import { getChildSchema, getSchemaShape, selectUnionBranch } from "../schema/walk.ts";
 import type { DocumentProblem } from "../yaml/yaml.ts";
@@ -32,7 +31,10 @@ interface MergePlace {
   readonly report: (problem: DocumentProblem) => void;
 }
 
-/** Merges `overlay` into `base`. A null removes a field, except that it stays to turn the firewall off. `report` receives the keys of `overlay` that are ignored because they have no value. */
+/**
+ * Merges `overlay` into `base`. A null removes a field, except that it stays to turn the firewall off. `report` receives
+ * the keys of `overlay` that have no value.
+ */
 export const mergeBlocks = (base: MapTree, overlay: MapTree, report: MergePlace["report"] = () => {}): MapTree =>
   mergeMaps(base, overlay, { schema: documentSchema, pattern: "", report });
 
@@ -55,10 +57,8 @@ function mergeMaps(base: MapTree, overlay: MapTree, { schema, pattern, report }:
       entries.set(key, mergeValues(base.entries.get(key), value, place));
     } else if (isBlankTree(value)) {
       const name = fields?.kind === "map" ? key : "this key";
-      report({
-        ...yamlErrorMessages.valueless(name, getFieldMeta(field).valueless ?? "told"),
-        path: value.origin ?? [],
-      });
+      const found = findEmptyKeyProblem({ name, field }, { isBlank: true });
+      if (found !== undefined) report({ ...found, path: value.origin ?? [] });
     } else if (pattern === "" && key === "firewall") entries.set(key, value);
     else entries.delete(key);
   }

@@ -98,11 +98,14 @@ test.each<[string, readonly string[]]>([
   ["modules: [{ name: nbd, options: [ids=a1,b2] }]", ["node.modules[0].options[0]"]],
   ['kernelArgs: ["isolcpus=2,4-7","iommu=pt",quiet,splash, iommu=pt, nomodeset]', []],
   ["kernelArgs:\n  - isolcpus=2,4-7\n  - quiet", []],
-])("warns about each unquoted argument that YAML splits at a comma in %j", (fields, paths) => {
+])("refuses each new unquoted argument that YAML splits at a comma in %j", (fields, paths) => {
   // cctl parses the document for a node in service without a time.
-  for (const nowMs of [0, Number.NaN]) {
+  for (const [nowMs, severity] of [
+    [0, "error"],
+    [Number.NaN, "warning"],
+  ] as const) {
     expect(parseDocument(`role: single\nnode:\n  ${fields}\n`, { nowMs }).findings).toMatchObject(
-      paths.map((path) => ({ severity: "warning", path, hint: expect.stringContaining("quote") })),
+      paths.map((path) => ({ severity, path, hint: expect.stringContaining("quote") })),
     );
   }
 });

@@ -1,4 +1,5 @@
 /** Finds kernel arguments that YAML has split: in `[isolcpus=2,4-7]`, the comma starts a second entry. */
+import { asWarningIf } from "../messages/codes.ts";
 import { hostValidationMessages } from "../messages/host.ts";
 import { type DocumentFieldPath, formatDocumentPath, getValueAtPath } from "../path.ts";
 import type { DecodedYaml, DocumentProblem } from "../yaml/yaml.ts";
@@ -18,18 +19,21 @@ export function findSplitKernelArgs(
   ];
   return lists.flatMap((list) => {
     const entries = listEntryPaths(list).map((path) => ({ path, ...places.get(formatDocumentPath(path)) }));
-    const problems: DocumentProblem[] = [];
-    let isReported = false;
-    for (const [index, { path, value = 0, source = "", isPlain }] of entries.entries()) {
-      const next = entries[index + 1];
+    const runs: (typeof entries)[] = [];
+    for (const entry of entries) {
+      const { value = 0, source = "", isPlain } = runs.at(-1)?.at(-1) ?? {};
       // A space after the comma, or a quote, shows that the author meant two entries.
-      const touchesNext = isPlain === true && next?.isPlain === true && next.value === value + source.length + 1;
-      if (!touchesNext) isReported = false;
-      else if (!isReported && source.includes("=")) {
-        problems.push({ ...hostValidationMessages.splitKernelArg(), path });
-        isReported = true;
-      }
+      const touchesLast = isPlain === true && entry.isPlain === true && entry.value === value + source.length + 1;
+      if (touchesLast) runs.at(-1)?.push(entry);
+      else runs.push([entry]);
     }
-    return problems;
+    return runs.flatMap((run) => {
+      const start = run.findIndex(({ source = "" }) => source.includes("="));
+      const [first, ...rest] = start < 0 ? [] : run.slice(start);
+      if (first === undefined || rest.length === 0) return [];
+      // `[acpi=off,pci=noacpi]` is probably two arguments.
+      const mayBeSeveral = rest.every(({ source = "" }) => /^[a-z][\w.-]*=/i.test(source));
+      return { ...asWarningIf(mayBeSeveral, hostValidationMessages.splitKernelArg()), path: first.path };
+    });
   });
 }

@@ -35,12 +35,17 @@ export const DOCUMENT_FINDING_CODES = {
     meaning: "other programs may interpret this string as a boolean or a number",
   },
   "split-value": {
-    severity: "warning",
+    severity: "error",
+    sparesRunning: true,
     meaning: "a comma splits what seems to be one value into several list entries",
   },
   "host-bits": { severity: "warning", meaning: "an IP range has host bits set, which are ignored" },
   repeated: { severity: "warning", meaning: "a list contains the same entry twice" },
-  "unstable-device": { severity: "warning", meaning: "the device name may refer to a different disk after a reboot" },
+  "unstable-device": {
+    severity: "error",
+    sparesRunning: true,
+    meaning: "the device name may refer to a different disk after a reboot",
+  },
   "other-server": { severity: "warning", meaning: "the server in the join token differs from the cluster endpoint" },
   "unlisted-version": {
     severity: "warning",
@@ -50,35 +55,57 @@ export const DOCUMENT_FINDING_CODES = {
     severity: "warning",
     meaning: "the cloud-config has keys that are ignored, because this image does not run cloud-init",
   },
-  "read-as-comment": { severity: "warning", meaning: "the program that receives the value treats it as a comment" },
-  "not-yet": { severity: "warning", meaning: "this release does not implement the setting yet" },
+  "read-as-comment": {
+    severity: "error",
+    sparesRunning: true,
+    meaning: "the program that receives the value treats it as a comment",
+  },
+  "not-yet": { severity: "error", sparesRunning: true, meaning: "this release does not implement the setting yet" },
   "more-problems": {
     severity: "warning",
     meaning: "further findings were omitted; this is an error if any of them is an error",
   },
-  "unfilled-secret": { severity: "warning", meaning: "a secret is an unfilled variable or still encrypted" },
-  "unfilled-value": { severity: "warning", meaning: "a value has an unfilled variable or is still encrypted" },
+  "unfilled-secret": {
+    severity: "error",
+    sparesRunning: true,
+    meaning: "a secret is an unfilled variable or still encrypted",
+  },
+  "unfilled-value": {
+    severity: "error",
+    sparesRunning: true,
+    meaning: "a value has an unfilled variable or is still encrypted",
+  },
   "missing-file": { severity: "warning", meaning: "a chart file is not on this computer" },
   "same-disk": { severity: "warning", meaning: "backups are stored on the disk that holds their data" },
-  unencrypted: { severity: "warning", meaning: "a setting moves data off an encrypted volume" },
+  unencrypted: { severity: "error", sparesRunning: true, meaning: "a setting moves data off an encrypted volume" },
   encoding: { severity: "warning", meaning: "the file is UTF-16, which a node cannot read" },
-  "no-value": { severity: "warning", meaning: "a key has no value and is ignored" },
+  "no-value": { severity: "error", sparesRunning: true, meaning: "a key has no value" },
   "node-refuses": {
-    severity: "warning",
-    meaning: "the document is valid, but a node will refuse to apply this setting",
+    severity: "error",
+    sparesRunning: true,
+    meaning: "a node will refuse to apply this setting",
   },
   "no-effect": { severity: "warning", meaning: "the setting has no effect on this node, usually because of its role" },
   "no-source": {
-    severity: "warning",
+    severity: "error",
+    sparesRunning: true,
     meaning: "the node is set to check for new releases, but no release source is configured",
   },
-  "schedule-window": { severity: "warning", meaning: "a schedule has a range that looks like a maintenance window" },
+  "schedule-window": {
+    severity: "error",
+    sparesRunning: true,
+    meaning: "a schedule has a range that looks like a maintenance window",
+  },
   "unused-certificate": {
     severity: "warning",
     meaning: "a certificate or other PEM block is ignored by some or all programs on the node",
   },
   "bucket-in-endpoint": { severity: "warning", meaning: "the S3 endpoint seems to include the name of the bucket" },
-  "other-region": { severity: "warning", meaning: "the S3 region differs from the one in the AWS endpoint" },
+  "other-region": {
+    severity: "error",
+    sparesRunning: true,
+    meaning: "the S3 region differs from the one in the AWS endpoint",
+  },
   "no-dns": { severity: "warning", meaning: "all links have static addresses, and no DNS server is set" },
   "generated-mac": {
     severity: "warning",
@@ -89,7 +116,8 @@ export const DOCUMENT_FINDING_CODES = {
     meaning: "a router or the virtual IP is outside the subnets of its link, which may be a typo",
   },
   "link-local": {
-    severity: "warning",
+    severity: "error",
+    sparesRunning: true,
     meaning: "a server has an IPv6 link-local address, which the node cannot reach",
   },
   unusable: { severity: "warning", meaning: "an address, a path or a chart is valid, but unlikely to work on a node" },
@@ -137,6 +165,9 @@ export function getProblemSeverity({ code, isUncertain }: ValidationProblem, isR
 
 export const problem = (code: DocumentFindingCode, message: string, hint?: string): ValidationProblem =>
   hint === undefined ? { code, message } : { code, message, hint };
+
+export const asWarningIf = (isUncertain: boolean, found: ValidationProblem): ValidationProblem =>
+  isUncertain ? { ...found, isUncertain } : found;
 
 /**
  * Quotes user input for a message, truncated so that a pasted file does not fill the screen. A misindented line can

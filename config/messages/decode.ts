@@ -1,8 +1,7 @@
 import { formatNameList } from "../../lib/core/name-list.ts";
 import { truncateYamlKey } from "../path.ts";
-import type { EmptyValuePolicy } from "../schema/meta.ts";
 import { valueTypeHints } from "./kinds.ts";
-import { joinWithOr, problem, quoteUserText, type ValidationProblem } from "./codes.ts";
+import { asWarningIf, joinWithOr, problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
 const emptyValueHint = "set a value (check for an unset template variable), or remove the line";
 
@@ -145,14 +144,17 @@ export const yamlErrorMessages = {
         : `unknown key ${quoteUserText(truncateYamlKey(key))}`;
     return problem("unknown-key", shown, hint);
   },
-  valueless: (key: string, severity: EmptyValuePolicy): ValidationProblem =>
-    severity === "refused"
+  valueless: (key: string, effect: "refused" | "lost" | "ignored"): ValidationProblem =>
+    effect === "refused"
       ? problem(
           "missing",
           `${key} has no value, and ignoring the key would make the document less restrictive`,
           emptyValueHint,
         )
-      : problem("no-value", `${key} has no value and is ignored`, emptyValueHint),
+      : asWarningIf(
+          effect === "ignored",
+          problem("no-value", `${key} has no value${effect === "ignored" ? " and is ignored" : ""}`, emptyValueHint),
+        ),
   missing: (what: string): ValidationProblem => problem("missing", `${what} is required`, `add the field: ${what}: …`),
   noValue: (what: string): ValidationProblem =>
     problem(

@@ -11,6 +11,7 @@ export const FILL_IN_HINT =
   "Corium fills in nothing; write the value, or render the file first with a tool such as envsubst";
 
 export const foreignFormHints = {
+  fillInOrUse: (source: string): string => `${FILL_IN_HINT}; if the text is meant as it is, use ${source}`,
   variable: (variable: string): string => `${quoteUserText(variable)} is an unfilled variable: ${FILL_IN_HINT}`,
   variableInLine: `this line has an unfilled variable: ${FILL_IN_HINT}`,
   unfilled: ({ reason, hint }: Unfilled): string => `the value ${reason}: ${hint}`,

@@ -218,11 +218,7 @@ export const crossFieldValidationMessages = {
       scheduleHints.write(start),
     ),
   upgradesWithoutSource: (): ValidationProblem =>
-    problem(
-      "no-source",
-      "the node cannot check for new releases: neither the document nor the image sets a source",
-      "set upgrades.source.url",
-    ),
+    problem("no-source", "the node cannot check for new releases, because no source is set", "set upgrades.source.url"),
   automaticWhileExternal: (automatic: string): ValidationProblem =>
     problem(
       "overruled",

@@ -1,4 +1,4 @@
-import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
+import { asWarningIf, problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 import { valueTypeHints } from "./kinds.ts";
 
 /** Messages for the rules about disks, arrays, encrypted volumes, pools and mounts. */
@@ -59,11 +59,14 @@ export const storageValidationMessages = {
       `no disk can have both type ${type} and bus ${bus}`,
       "remove one of them; type nvme and bus nvme always go together",
     ),
-  unstableDevice: (path: string): ValidationProblem =>
-    problem(
-      "unstable-device",
-      `${path} may refer to a different disk after a reboot`,
-      "use /dev/disk/by-id/… or a selector such as {serial: …}",
+  unstableDevice: (path: string, isWiped: boolean): ValidationProblem =>
+    asWarningIf(
+      !isWiped,
+      problem(
+        "unstable-device",
+        `${path} may refer to a different disk after a reboot${isWiped ? ", and wipe would erase that disk" : ""}`,
+        "use /dev/disk/by-id/…, /dev/disk/by-path/… or a selector such as {serial: …}",
+      ),
     ),
   diskTemplate: (value: string): ValidationProblem =>
     problem("node-refuses", `${quoteUserText(value)} will not match any disk`, valueTypeHints.template),

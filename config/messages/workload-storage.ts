@@ -6,7 +6,7 @@ export const workloadStorageMessages = {
     problem(
       "unencrypted",
       `the kubelet's keys and emptyDir volumes would be outside the encrypted volume ${volume}`,
-      "set install.encrypt, mount another encrypted volume at /var/lib/kubelet, or remove this field",
+      "set install.encrypt, mount another encrypted volume at /var/lib/kubelet, or set this field to /var/lib/k0s/kubelet",
     ),
   volumeGroupName: (text: string): ValidationProblem =>
     problem(

@@ -105,7 +105,7 @@ describe("the address of an S3 bucket", () => {
       "conflict backup.s3.addressingStyle",
     ],
     ["accepts the region of an AWS endpoint", at(AWS, "bucket: shop, region: eu-west-1")],
-    ["warns about another region", at(AWS, "bucket: shop, region: us-east-1"), "other-region backup.s3.region"],
+    ["refuses another region", at(AWS, "bucket: shop, region: us-east-1"), "other-region backup.s3"],
     ["warns about a query", at("https://s3.example.net?a=b"), "no-effect backup.s3.endpoint"],
   ]);
 

@@ -71,7 +71,7 @@ function checkRegion(context: ValidationRuleContext): void {
   const { endpoint, region } = context.draft.backup?.s3 ?? {};
   const endpointRegion = endpoint === undefined ? undefined : findAwsEndpointRegion(endpoint);
   if (region !== undefined && endpointRegion !== undefined && region !== endpointRegion)
-    context.report([...S3, "region"], s3ValidationMessages.otherRegion(region, endpointRegion));
+    context.report(S3, s3ValidationMessages.otherRegion(region, endpointRegion));
 }
 
 export function validateBackupStoreConfig(context: ValidationRuleContext): void {

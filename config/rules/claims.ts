@@ -2,7 +2,7 @@ import { deviceComparisonKey, formatDeviceRef, isUnstableDeviceName } from "../v
 import type { DeviceRef } from "../document.ts";
 import { storageValidationMessages } from "../messages/storage.ts";
 import { hasTemplatePlaceholder } from "../findings/paste-artifacts.ts";
-import { formatDocumentPath, type DocumentFieldPath } from "../path.ts";
+import { formatDocumentPath, type DocumentFieldPath, getValueAtPath } from "../path.ts";
 import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 import { parseSize } from "../values/size.ts";
 
@@ -21,7 +21,7 @@ export function validateNoDiskUsedTwice(context: ValidationRuleContext): void {
   for (const claim of [...claims].sort((a, b) => (context.later(a.path, b.path) === a.path ? 1 : -1))) {
     if (typeof claim.device === "string") {
       if (isUnstableDeviceName(claim.device))
-        context.report(claim.path, storageValidationMessages.unstableDevice(claim.device));
+        context.report(claim.path, storageValidationMessages.unstableDevice(claim.device, isWiped(context, claim)));
     } else {
       checkSizes(context, claim);
       checkTypeMatchesBus(context, claim);
@@ -54,13 +54,17 @@ function checkTypeMatchesBus(context: ValidationRuleContext, { path, device }: D
   context.report(at, storageValidationMessages.kindOnBus(device.type, device.bus));
 }
 
-/** Warns about an unrendered template in a selector. If it is quoted, YAML accepts it as an ordinary string. */
+/** Refuses an unrendered template in a selector. If it is quoted, YAML accepts it as an ordinary string. */
 function checkTemplates(context: ValidationRuleContext, { path, device }: DiskClaim): void {
   for (const [key, value] of Object.entries(device)) {
     if (typeof value === "string" && hasTemplatePlaceholder(value))
       context.report([...path, key], storageValidationMessages.diskTemplate(value));
   }
 }
+
+/** Without `wipe`, a node refuses a disk that has data, so a wrong name destroys nothing. */
+const isWiped = ({ draft }: ValidationRuleContext, { path }: DiskClaim): boolean =>
+  getValueAtPath(draft, [...path.slice(0, path[0] === "install" ? 1 : 2), "wipe"]) === true;
 
 function collectClaims(context: ValidationRuleContext): readonly DiskClaim[] {
   const { install, disks, raid, luks, zfs } = context.draft;

@@ -1,4 +1,4 @@
-/** Warns about servers and paths that are valid, but that a node cannot use. */
+/** Reports servers and paths that are well-formed, but that a node cannot use. */
 import { isIpv6LinkLocal, parseIp } from "../values/ip.ts";
 import { networkValidationMessages } from "../messages/links.ts";
 import { invalidValueMessages } from "../messages/values.ts";

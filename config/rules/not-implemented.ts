@@ -9,7 +9,7 @@ const isOff = (value: unknown): boolean =>
   value === undefined || value === false || value === "none" || (Array.isArray(value) && value.length === 0);
 
 /**
- * Warns about fields that this release does not implement. No such field is inside a list, so lists are not searched.
+ * Refuses fields that this release does not implement. No such field is inside a list, so lists are not searched.
  */
 export function checkUnimplementedFields(
   context: ValidationRuleContext,

@@ -7,16 +7,20 @@ const upgrades = (schedule: string): string => `upgrades: {automatic: apply, sch
 const backup = (schedule: string): string => `backup: {enabled: true, schedule: "${schedule}"}`;
 
 test.each([
-  [upgrades("Sun 02:00..04:00"), "warning", "Sun 02:00"],
-  [upgrades("Mon..Fri 22:00..02:00 Asia/Tokyo"), "warning", "Mon..Fri 22:00 Asia/Tokyo"],
-  [upgrades("Sun 02..04:00"), "warning", "Sun 02:00"],
-  [backup("*-*-* 1:00..5:00"), "warning", "*-*-* 1:00"],
-  [backup("02..04:*"), "warning", "02:00"],
-  [upgrades("Sun 02:30..04:00"), "error", "Sun 02:30"],
-  [backup("02:00-04:00"), "error", "02:00"],
-])("suggests the start of the window in %s", (block, severity, start) => {
+  [upgrades("Sun 02:00..04:00"), "Sun 02:00"],
+  [upgrades("Mon..Fri 22:00..02:00 Asia/Tokyo"), "Mon..Fri 22:00 Asia/Tokyo"],
+  [upgrades("Sun 02..04:00"), "Sun 02:00"],
+  [backup("*-*-* 1:00..5:00"), "*-*-* 1:00"],
+  [backup("02..04:*"), "02:00"],
+  [upgrades("Sun 02:30..04:00"), "Sun 02:30"],
+  [backup("02:00-04:00"), "02:00"],
+])("refuses the window in %s, and suggests its start", (block, start) => {
   expect(check(block)).toMatchObject([
-    { severity, message: expect.stringContaining("not a window"), hint: expect.stringContaining(`write "${start}"`) },
+    {
+      severity: "error",
+      message: expect.stringContaining("not a window"),
+      hint: expect.stringContaining(`write "${start}"`),
+    },
   ]);
 });
 

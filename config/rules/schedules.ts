@@ -2,7 +2,7 @@ import { findWindowStart, hasHourRange } from "../values/calendar.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { ValidationRuleContext } from "./rule.ts";
 
-/** Warns about a range that looks like a maintenance window. systemd starts a run at every time that it matches. */
+/** Refuses a range that looks like a maintenance window. systemd starts a run at every time that it matches. */
 export function checkScheduleWindows(context: ValidationRuleContext): void {
   for (const block of ["backup", "upgrades"] as const) {
     const schedule = context.draft[block]?.schedule ?? "";

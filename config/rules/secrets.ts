@@ -1,16 +1,16 @@
 import { SECRET_KEY_NAME_PATTERN } from "../../lib/core/secret.ts";
 import { maskManifestSecrets } from "../kubernetes/manifest-secrets.ts";
-import type { ValidationProblem } from "../messages/codes.ts";
-import { foreignFormMessages } from "../messages/foreign-forms.ts";
+import { asWarningIf, type ValidationProblem } from "../messages/codes.ts";
+import { foreignFormHints, foreignFormMessages, type Unfilled } from "../messages/foreign-forms.ts";
 import type { DocumentFieldPath } from "../path.ts";
 import { SECRET_FIELD_PATTERNS } from "../schema/table.ts";
 import { findEncryption, findUnfilledSecret, findVariable, UNFILLED_VARIABLE } from "../secrets/unfilled-secret.ts";
 import type { ValidationRuleContext } from "./rule.ts";
 
-/**
- * Warns about secrets and other values that were not filled in or decrypted. This is not an error, because a node may
- * already run with the value. The storage planner refuses it for a new volume.
- */
+const MANIFEST_FIELD = "manifests[].files[].content";
+const VALUES_PREFIX = "addons[].values.";
+
+/** Refuses secrets and other values that were not filled in or decrypted. */
 export function checkUnfilledSecrets(context: ValidationRuleContext): void {
   function visit(value: unknown, path: DocumentFieldPath, field: string): void {
     if (typeof value === "string") {
@@ -28,20 +28,34 @@ export function checkUnfilledSecrets(context: ValidationRuleContext): void {
 function checkText(field: string, text: string): ValidationProblem | undefined {
   if (SECRET_FIELD_PATTERNS.includes(field)) {
     const unfilled = findUnfilledSecret(text);
-    return unfilled && foreignFormMessages.unfilledSecret(unfilled);
+    const found = unfilled && foreignFormMessages.unfilledSecret(withFileHint(unfilled, `${getLastKey(field)}From`));
+    return found && asWarningIf(unfilled?.mayBePassword === true, found);
   }
-  const unfilled = findEncryption(text) ?? (hasUnfilledVariable(field, text) ? UNFILLED_VARIABLE : undefined);
-  return unfilled && foreignFormMessages.unfilledValue(unfilled);
+  const encryption = findEncryption(text);
+  if (encryption === undefined && findVariable(text) === undefined) return undefined;
+  const source = field === MANIFEST_FIELD ? "contentFrom" : field.startsWith(VALUES_PREFIX) ? "valuesFrom" : undefined;
+  if (source === undefined)
+    // The patch may hold the values of a chart.
+    return asWarningIf(
+      field.startsWith("k0s.patch."),
+      foreignFormMessages.unfilledValue(encryption ?? UNFILLED_VARIABLE),
+    );
+  // Workloads fill in variables and decrypt values of their own, so only their secrets are refused.
+  const secrets = listWorkloadSecrets(field, text);
+  if (secrets.some((value) => findVariable(value) === value.trim()))
+    return foreignFormMessages.unfilledValue(withFileHint(UNFILLED_VARIABLE, source));
+  const isSecretEncrypted = secrets.some((value) => findEncryption(value) !== undefined);
+  return encryption && asWarningIf(!isSecretEncrypted, foreignFormMessages.unfilledValue(encryption));
 }
 
-/** Workloads fill in variables of their own, so in their settings only a secret that is one whole variable counts. */
-function hasUnfilledVariable(field: string, text: string): boolean {
-  if (findVariable(text) === undefined) return false;
-  const isVariable = (value: string): boolean => findVariable(value) === value.trim();
-  if (field.startsWith("addons[].values."))
-    return isVariable(text) && SECRET_KEY_NAME_PATTERN.test(field.slice(field.lastIndexOf(".") + 1));
-  if (field !== "manifests[].files[].content") return true;
+const getLastKey = (field: string): string => field.slice(field.lastIndexOf(".") + 1);
+
+const withFileHint = (unfilled: Unfilled, source: string): Unfilled =>
+  unfilled === UNFILLED_VARIABLE ? { ...unfilled, hint: foreignFormHints.fillInOrUse(source) } : unfilled;
+
+function listWorkloadSecrets(field: string, text: string): readonly string[] {
+  if (field !== MANIFEST_FIELD) return SECRET_KEY_NAME_PATTERN.test(getLastKey(field)) ? [text] : [];
   const secrets: string[] = [];
   maskManifestSecrets(text, (value) => (secrets.push(value), ""));
-  return secrets.some(isVariable);
+  return secrets;
 }

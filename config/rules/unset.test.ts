@@ -36,24 +36,36 @@ describe("a secret that is written without a value", () => {
   });
 });
 
+const listEmptyKeys = (text: string) =>
+  parseDocument(text, { nowMs: 0 }).findings.filter(({ code }) => code === "no-value");
+
 test.each([
   ["cluster.name", "role: single\ncluster:\n  name:\n"],
   ["cluster.endpoint", "role: controller\ncluster:\n  endpoint:\n"],
-  ["join", "role: controller\njoin:\n"],
   ["node.name", "role: single\nnode:\n  name:\n"],
   ["wireguard[0].peers[0].endpoint", peer("endpoint:")],
   ["ha.interface", "role: controller\nha:\n  interface:\n"],
+  ["proxy.https", "role: single\nproxy:\n  http: http://proxy:3128\n  https:\n"],
+  ["registries[0].ca", "role: single\nregistries:\n  - host: r.lan\n    ca:\n"],
+])("refuses %s without a value, and understands an explicit null", (path, text) => {
+  expect(listEmptyKeys(text)).toMatchObject([{ severity: "error", path }]);
+  expect(parseDocument(text.replace(/:\n$/, ": null\n"), { nowMs: 0 }).document).toBeDefined();
+});
+
+test.each([
+  ["join", "role: controller\njoin:\n"],
+  [
+    "registries[0].password",
+    "role: single\nregistries: [{ host: r.lan, user: a, password: , passwordFrom: { file: /p } }]\n",
+  ],
   ["links", "role: single\nlinks:\n"],
   ["links[0].addresses", "role: single\nlinks:\n  - match: eno1\n    addresses:\n"],
   ["dns.servers", "role: single\ndns:\n  servers:\n"],
   ["time.servers", "role: single\ntime:\n  servers:\n"],
   ["trust.certificates", "role: single\ntrust:\n  certificates:\n"],
-  ["proxy.https", "role: single\nproxy:\n  http: http://proxy:3128\n  https:\n"],
   ["registries[0].mirrors", "role: single\nregistries:\n  - host: docker.io\n    mirrors:\n"],
-  ["registries[0].ca", "role: single\nregistries:\n  - host: r.lan\n    ca:\n"],
   ["access.ssh", "role: single\naccess:\n  ssh:\n"],
-])("warns about %s without a value", (path, text) => {
-  const { document, findings } = parseDocument(text, { nowMs: 0 });
-  expect(document).toBeDefined();
-  expect(findings.filter(({ code }) => code === "no-value")).toMatchObject([{ severity: "warning", path }]);
+])("only warns about an empty %s, which loses nothing", (path, text) => {
+  expect(parseDocument(text, { nowMs: 0 }).document).toBeDefined();
+  expect(listEmptyKeys(text)).toMatchObject([{ severity: "warning", path }]);
 });

@@ -21,9 +21,9 @@ describe("upgrades", () =>
       `role: single\nupgrades: {automatic: apply, schedule: Sun 04:00, ${SOURCE}}\n`,
     ],
     [
-      "warns about automatic upgrades without a source",
+      "refuses automatic upgrades without a source",
       "role: single\nupgrades: {automatic: apply}\n",
-      "no-source upgrades.automatic",
+      "no-source upgrades",
     ],
     ["accepts a schedule in external mode", `role: single\nupgrades: {mode: external, schedule: weekly, ${SOURCE}}\n`],
     [
@@ -60,7 +60,7 @@ describe("upgrades", () =>
     [
       "refuses a cron schedule",
       "role: single\nupgrades: {automatic: apply, schedule: '0 4 * * 0'}\n",
-      "no-source upgrades.automatic",
+      "no-source upgrades",
       "value upgrades.schedule",
     ],
   ]));

@@ -1,3 +1,4 @@
+import { asWarningIf } from "../messages/codes.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { DEFAULT_UPGRADE_SCHEDULE } from "../schema/upgrades.ts";
 import type { ValidationRuleContext } from "./rule.ts";
@@ -14,9 +15,10 @@ export function validateUpgradesConfig(context: ValidationRuleContext): void {
     return;
   }
   if (!context.given(["upgrades", "source"])) {
+    // Another tool can upgrade a node that has no source.
     context.report(
-      ["upgrades", isExternal ? "mode" : "automatic"],
-      crossFieldValidationMessages.upgradesWithoutSource(),
+      isExternal ? ["upgrades", "mode"] : ["upgrades"],
+      asWarningIf(isExternal, crossFieldValidationMessages.upgradesWithoutSource()),
     );
   }
   if (isExternal && automatic !== "none") {

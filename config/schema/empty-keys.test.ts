@@ -37,7 +37,7 @@ test("every field of the schema is reported when it has no value", () => {
   expect(silent).toEqual([]);
 });
 
-test("an empty schedule is a warning, except in a document that the node already runs", () => {
+test("an empty schedule is refused, except in a document that the node already runs", () => {
   const text = "role: single\nupgrades:\n  automatic: apply\n  schedule:\n  source: {url: 'https://r.example'}\n";
   expect(findingsOf(text)).toEqual(["no-value upgrades.schedule"]);
   expect(findingsOf(text, NOW_MS_FOR_APPLIED_DOCUMENT)).toEqual([]);

@@ -1,15 +1,39 @@
 /** Finds keys that are present but have no value, as an unset template variable leaves them. */
 import type * as z from "zod";
-import type { DocumentFieldPath } from "../path.ts";
-import { getFieldMeta, type EmptyValuePolicy } from "./meta.ts";
+import type { ValidationProblem } from "../messages/codes.ts";
+import { yamlErrorMessages } from "../messages/decode.ts";
+import { type DocumentFieldPath, getValueAtPath } from "../path.ts";
+import { getFieldMeta } from "./meta.ts";
 import { getChildSchema, selectUnionBranch, getSchemaShape } from "./walk.ts";
 
 export interface KeyWithoutValue {
   readonly path: DocumentFieldPath;
   /** The name to use in messages. A user-chosen key could contain a secret, so it appears only in the path. */
   readonly name: string;
-  readonly is: EmptyValuePolicy;
-  readonly acceptsNull: boolean;
+  readonly field: z.core.$ZodType;
+}
+
+/**
+ * Returns the problem of a key that is null. A blank one has probably lost its value, unless it stands for a collection
+ * without entries. An explicit `null` is how generated files leave a field out.
+ */
+export function findEmptyKeyProblem(
+  { name, field }: Omit<KeyWithoutValue, "path">,
+  { isBlank, losesNothing = false }: { readonly isBlank: boolean; readonly losesNothing?: boolean },
+): ValidationProblem | undefined {
+  const { valueless, acceptsNull } = getFieldMeta(field);
+  if (acceptsNull === true && !isBlank) return undefined;
+  if (valueless === "refused") return yamlErrorMessages.valueless(name, "refused");
+  const { kind } = getSchemaShape(field);
+  const isIgnored = !isBlank || losesNothing || acceptsNull === true || kind === "list" || kind === "record";
+  return yamlErrorMessages.valueless(name, isIgnored ? "ignored" : "lost");
+}
+
+/** Returns true if the key's value comes from its counterpart, as that of `token` does from `tokenFrom`. */
+export function hasCounterpart(root: unknown, path: DocumentFieldPath): boolean {
+  const key = String(path.at(-1));
+  const other = key.endsWith("From") ? key.slice(0, -"From".length) : `${key}From`;
+  return (getValueAtPath(root, [...path.slice(0, -1), other]) ?? null) !== null;
 }
 
 export function findKeysWithoutValue(
@@ -29,7 +53,6 @@ export function findKeysWithoutValue(
     const field = getChildSchema(shape, key);
     if (field === undefined) return [];
     if (item !== null) return findKeysWithoutValue(field, item, [...path, key]);
-    const { valueless: is = "told", acceptsNull = false } = getFieldMeta(field);
-    return [{ path: [...path, key], name: shape.kind === "map" ? key : "this key", is, acceptsNull }];
+    return [{ path: [...path, key], name: shape.kind === "map" ? key : "this key", field }];
   });
 }

@@ -40,11 +40,11 @@ export interface DocumentFieldSchemaMeta {
   isYaml11?: true;
   /** How to treat this key if it has no value. The default is `told`. */
   valueless?: EmptyValuePolicy;
-  /** If set, an explicit `null` means that the field is absent on purpose, and only a blank value gets a warning. */
+  /** If set, an explicit `null` means that the field is absent on purpose, and a rule of its own decides about a blank value. */
   acceptsNull?: true;
   /** Describes the constraint that a value must meet in addition to its type. */
   rule?: string;
-  /** Explains why the field has no effect in this release. `validate` prints this text as a warning. */
+  /** Explains why the field has no effect in this release. `validate` prints this text as an error. */
   notYet?: string;
 }
 

@@ -52,10 +52,10 @@ test.each(["$pass", "$myPass1", "%PASS%", "%db_pass%\n"])(
   },
 );
 
-test("a document stays valid, with a warning for each secret that does not quote it", () => {
+test("a document is refused, with an error for each secret that does not quote it", () => {
   const registry = 'registries: [{ host: r.example, user: u, password: "${HIDDEN}" }]';
   const { document, findings } = parseDocument(`role: single\n${volume(SOPS)}\n${registry}\n`, options);
-  expect(document).toBeDefined();
+  expect(document).toBeUndefined();
   expect(findings).toMatchObject([
     { code: "unfilled-secret", path: "luks[0].passphrase", line: 2 },
     { code: "unfilled-secret", path: "registries[0].password", line: 3 },
@@ -71,13 +71,13 @@ test("a secret from a file or a URL gets a warning", () => {
   });
 });
 
-test("an encrypted file gets one error, unless a node would have accepted it", () => {
+test("an encrypted file gets one error, unless only a value was pasted into it", () => {
   const codesOf = (text: string) => parseDocument(text, options).findings.map(({ code }) => code);
   expect(codesOf(`role: ${SOPS}\n${SOPS_METADATA}`)).toEqual(["encrypted-file"]);
   expect(codesOf("$ANSIBLE_VAULT;1.1;AES256\n6162\n")).toEqual(["encrypted-file"]);
   expect(codesOf(`role: none\n${volume(SOPS)}\n`)).toEqual(["value", "unfilled-secret"]);
   const seed = `#cloud-config\ncorium:\n  role: single\n  ${volume(SOPS)}\n${SOPS_METADATA}`;
-  expect(codesOf(seed).toSorted()).toEqual(["foreign-keys", "unfilled-secret"]);
+  expect(codesOf(seed)).toEqual(["encrypted-file"]);
   expect(parseClusterFile(`machines:\n  - name: ${SOPS}\n${SOPS_METADATA}`, options).findings).toMatchObject([
     { code: "encrypted-file", hint: expect.stringContaining("sops -d") },
   ]);

@@ -14,7 +14,8 @@ async function describeOn(day: string, block: string): Promise<readonly string[]
 }
 
 testNeeding(["systemd-analyze"], "shows the next run in the schedule's zone, in winter and in summer", async () => {
-  const block = "upgrades: {automatic: apply, schedule: Sun 04:00 America/Los_Angeles}";
+  const block =
+    "upgrades: {automatic: apply, source: {url: https://localhost/corium}, schedule: Sun 04:00 America/Los_Angeles}";
   expect([...(await describeOn("2027-01-05", block)), ...(await describeOn("2027-07-06", block))]).toEqual([
     "next upgrade check: Sun 2027-01-10 04:00 America/Los_Angeles (Sun 12:00 UTC)",
     "next upgrade check: Sun 2027-07-11 04:00 America/Los_Angeles (Sun 11:00 UTC)",
@@ -24,7 +25,9 @@ testNeeding(["systemd-analyze"], "shows the next run in the schedule's zone, in 
 testNeeding(["systemd-analyze"], "names a schedule that never fires, and the delay of the default one", async () => {
   const { recipient } = await generateBackupKeyPair();
   const backup = `backup: {enabled: true, recipients: [${recipient}], schedule: "*-02-30"}`;
-  expect(await describeOn("2027-01-05", `${backup}\nupgrades: {automatic: apply}`)).toEqual([
+  expect(
+    await describeOn("2027-01-05", `${backup}\nupgrades: {automatic: apply, source: {url: https://localhost/corium}}`),
+  ).toEqual([
     'next backup: never, because "*-02-30" matches no future time',
     "next upgrade check: Wed 2027-01-06 00:00 UTC, or up to 4 hours later",
   ]);

@@ -26,6 +26,9 @@ const LIVE = { mode: "live", rootHash: "a".repeat(64), image: { directory: IMAGE
 const INSTALL = "role: single\ninstall: {disk: /dev/sda, wipe: true}\n";
 const DATA_DISK = `${INSTALL}disks: [{name: data, device: /dev/sdb, wipe: true, mountPoint: /srv/data}]\n`;
 const ARRAY = `${INSTALL}raid: [{name: data, level: 1, devices: [/dev/sdb, /dev/sdc], wipe: true, mountPoint: /srv/data}]\n`;
+/** Only a machine that succeeds another may wipe a disk by its kernel name, which is the easiest to mix up. */
+const SUCCESSOR = { "Corium-Earlier-Values": "accept" };
+const BY_SERIAL = DATA_DISK.replace("/dev/sda", "{serial: S}").replace("/dev/sdb", "{serial: A}");
 
 /** Creates /dev/sda, /dev/sdb and so on from words of the form `SERIAL[:LABEL]`. The serial `-` stands for none. */
 const parseDisks = (words: string): Disk[] =>
@@ -52,7 +55,7 @@ async function startLiveMachine(disks: string) {
     planFirstBoot: createFirstBootPlanner(live),
     install: createInstallPreflight(live),
   });
-  const post = (path: string, json: object) => api.call("POST", path, { json });
+  const post = (path: string, json: object) => api.call("POST", path, { json, headers: SUCCESSOR });
   const plan = async (document: string) => {
     const { firstBoot } = (await post("/v1/config?dryRun=true", { document })).json as unknown as ApplyAnswer;
     return { document, confirmation: firstBoot?.confirmation };
@@ -224,7 +227,7 @@ describe("a document without a plan", () => {
     const ca = await createOperatorCa({ commonName: "ops", nowMs: api.fake.clock.nowMs(), random: realRandom });
     const claim = { code: readFakeClaimCode(api.fake), operatorCA: ca.certificate, document: DATA_DISK };
     const { json } = await (path === "/v1/enroll"
-      ? api.call("POST", path, { json: claim, as: { kind: "unclaimed" } })
+      ? api.call("POST", path, { json: claim, headers: SUCCESSOR, as: { kind: "unclaimed" } })
       : node.post(path, { document: DATA_DISK }));
     expect(json["boundDisks"]).toContain("/dev/sdb (no model, serial A, 16 GiB): data disk data at /srv/data; blank");
     node.connect("S B:archive A");
@@ -233,8 +236,15 @@ describe("a document without a plan", () => {
 
   test("runs unattended if the node found it by itself", async () => {
     const node = await startLiveMachine("S A:old");
-    node.machine.host.put(firstBootPaths.config, DATA_DISK);
+    node.machine.host.put(firstBootPaths.config, BY_SERIAL);
     expect(await node.firstBoot()).toBe("done");
+  });
+
+  test("wipes no disk by its kernel name if the node found it by itself", async () => {
+    const node = await startLiveMachine("S A:old");
+    node.machine.host.put(firstBootPaths.config, DATA_DISK);
+    expect(await node.firstBoot()).toContain("wipe would erase that disk");
+    expect(node.writes()).toEqual([]);
   });
 });
 
@@ -278,12 +288,12 @@ describe("a stale plan is refused", () => {
 
 test("the console must also confirm the data disks that the existing document erases", async () => {
   const node = await startLiveMachine("S A:old B:archive");
-  node.api.own = { kind: "found", text: DATA_DISK, origin: "a seed" };
+  node.api.own = { kind: "found", text: BY_SERIAL, origin: "a seed" };
   const { disks } = (await node.api.call("GET", "/v1/install")).json as unknown as InstallOffersAnswer;
   expect(disks.map(({ isWipedByDocument }) => isWipedByDocument)).toEqual([undefined, true, undefined]);
   const [system, data] = disks.map(({ confirmation }) => confirmation);
   expect((await node.post("/v1/install", { disk: { serial: "S" }, confirmations: [system] })).status).toBe(412);
   expect((await node.post("/v1/install", { disk: { serial: "S" }, confirmations: [system, data] })).status).toBe(200);
-  node.connect("S B:archive A:old");
-  expect(await node.firstBoot()).toContain("is not the disk that was confirmed");
+  node.connect("S A:other B:archive");
+  expect(await node.firstBoot()).toContain("confirmed");
 });

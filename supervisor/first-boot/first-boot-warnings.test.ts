@@ -15,7 +15,9 @@ import { sampleListedRelease } from "../../test/support/releases.ts";
 import { runBootstrap } from "./bootstrap.ts";
 
 test("enters service with a warning if a timer fails to start", async () => {
-  const node = createFirstBootMachine("role: single\nupgrades: {automatic: apply, schedule: 'daily US/Eastern'}\n");
+  const node = createFirstBootMachine(
+    "role: single\nupgrades: {automatic: apply, source: {url: https://localhost/corium}, schedule: 'daily US/Eastern'}\n",
+  );
   node.host.unitTable.set("corium-upgrade.timer", {
     activeState: "inactive",
     subState: "dead",

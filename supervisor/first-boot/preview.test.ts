@@ -77,7 +77,9 @@ const INSTALL_ON_A = "role: single\ninstall: {disk: {serial: A}}\n";
 test("a dry run shows when the new machine will first check for upgrades", async () => {
   const { machine, plan } = await machineWith("live", [disk("A")]);
   machine.host.programs.set("systemd-analyze", () => "    Next elapse: Sun 2027-01-10 04:00:00 UTC\n");
-  const planned = await plan(`${INSTALL_ON_A}upgrades: {automatic: apply, schedule: Sun 04:00}`);
+  const planned = await plan(
+    `${INSTALL_ON_A}upgrades: {automatic: apply, source: {url: https://localhost/corium}, schedule: Sun 04:00}`,
+  );
   expect(formatFirstBootPlan(planned, (text) => text)).toContain("next upgrade check: Sun 2027-01-10 04:00 UTC");
 });
 

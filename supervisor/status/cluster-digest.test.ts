@@ -15,7 +15,7 @@ role: controller
 node: {name: n2}
 storage: {type: etcd}
 cluster: {subjectAltNames: [api.example.com], endpoint: 192.0.2.9, name: shop}
-upgrades: {automatic: download}
+upgrades: {automatic: download, source: {url: https://localhost/corium}}
 addons:
   - {chart: "oci://r.example.com/ingress", name: ingress, values: {password: hunter2}}
 `;

@@ -35,7 +35,7 @@ const NEW = document(
   NEW_CA,
   `addons: [{name: ingress, chart: "oci://r.example.com/ingress", version: 1.0.0}]
 manifests: [{name: site, files: [{name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}]}]
-upgrades: {automatic: download}
+upgrades: {automatic: download, source: {url: https://localhost/corium}}
 `,
 );
 

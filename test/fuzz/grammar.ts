@@ -248,7 +248,7 @@ function identity(generator: GeneratorState, role: string | undefined): PlainMap
       ...maybe(generator, "schedule", () => pickRandom(generator.draw, SCHEDULES)),
       ...seldom(generator, "mode", () => pickRandom(generator.draw, ["self", "external"])),
       ...maybe(generator, "maxDownloadRate", () => "2Mbit"),
-      ...maybe(generator, "source", () => ({ url: "https://releases.example.net/corium" })),
+      source: { url: "https://releases.example.net/corium" },
     })),
     ...seldom(generator, "images", () => [
       { name: "k0s", seed: "k0s-images.tar", sha256: "ab".repeat(32) },

@@ -109,7 +109,10 @@ test("the page is served from the bundle, and its calls reach the node", async (
   expect(await (await fetch(`${served.origin}/page.js`)).text()).toContain("Load running document");
   const session = await openUiSession(served);
   expect(await session.row("n1")).toMatchObject({ state: { word: "healthy" }, canChange: true });
-  const request = { node: node.address, document: `${DOCUMENT}upgrades: {automatic: download}\n` };
+  const request = {
+    node: node.address,
+    document: `${DOCUMENT}upgrades: {automatic: download, source: {url: https://localhost/corium}}\n`,
+  };
   expect(await session.call("plan", { ...request, confirmWithin: "", ownsPatch: false })).toHaveProperty("id");
   ui.kill("SIGINT");
   expect([await ui.exited, existsSync(served.file)]).toEqual([130, false]);

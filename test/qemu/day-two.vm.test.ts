@@ -105,7 +105,7 @@ describe("a node in service", () => {
     expect(dropped.stderr).toContain("addons[hello]");
     expect(dropped.stderr).toContain("kubectl delete chart -n kube-system k0s-addon-chart-hello");
     // A change that is allowed by itself is not applied together with a refused one.
-    const mixed = `${base.replace("node1", "node2")}upgrades: { automatic: download, schedule: daily }\n`;
+    const mixed = `${base.replace("node1", "node2")}upgrades: { automatic: download, source: { url: https://localhost/corium }, schedule: daily }\n`;
     const both = await operator.cctl(applyArgv(file("mixed.yaml", mixed)));
     expect(both.exitCode).toBe(1);
     expect(both.stderr).toContain("node.name");
@@ -117,7 +117,10 @@ describe("a node in service", () => {
   test("lets a readonly certificate read the status but not apply", async () => {
     const before = await snapshotState();
     await operator.must(["pki", "issue", "--role", "readonly", "--name", "viewer", "--to", "viewer"]);
-    const timer = file("viewer.yaml", `${withAddon}upgrades: { automatic: download, schedule: weekly }\n`);
+    const timer = file(
+      "viewer.yaml",
+      `${withAddon}upgrades: { automatic: download, source: { url: https://localhost/corium }, schedule: weekly }\n`,
+    );
     for (const dry of [[], ["--dry-run"]]) {
       const refused = await operator.cctl([...applyArgv(timer), ...dry, "--dir", "viewer"]);
       expect(refused.exitCode).toBe(4);
@@ -161,7 +164,10 @@ describe("a node in service", () => {
     const { shell } = node;
     const k0s = await readUnitRunState(shell, K0S_UNIT);
     const timer = (schedule: string): string =>
-      file("timer.yaml", `${withAddon}upgrades: { automatic: download, schedule: "${schedule}" }\n`);
+      file(
+        "timer.yaml",
+        `${withAddon}upgrades: { automatic: download, source: { url: https://localhost/corium }, schedule: "${schedule}" }\n`,
+      );
     for (const schedule of ["Mon *-*-* 03:00:00", "Tue *-*-* 04:30:00"]) {
       const applied = await operator.must(applyArgv(timer(schedule)), 300_000);
       expect(applied).toContain("restarts nothing");

@@ -21,7 +21,7 @@ node: { name: node1 }
 api: { enabled: true }
 `;
 const withAddon = `${base}${HELLO_ADDON_YAML}`;
-const withTimer = `${base}upgrades: { automatic: download, schedule: weekly }\n`;
+const withTimer = `${base}upgrades: { automatic: download, source: { url: https://localhost/corium }, schedule: weekly }\n`;
 const SLOW_MS = 600_000;
 /** The exit code of `cctl health` for an unhealthy node (docs/guides/use-cctl.md). */
 const EXIT_NOT_HEALTHY = 5;
@@ -79,7 +79,9 @@ describe("changes made outside the API", () => {
     await switchOn(base);
     expect(await config()).toMatchObject({ state: "in-sync" });
     const k0sBefore = await readUnitRunState(node.shell, K0S_UNIT);
-    await run("echo 'upgrades: { automatic: download, schedule: weekly }' >>/etc/corium/config.yaml");
+    await run(
+      "echo 'upgrades: { automatic: download, source: { url: https://localhost/corium }, schedule: weekly }' >>/etc/corium/config.yaml",
+    );
     const eventLine = await until(
       "the event",
       async () => /.*config\.yaml was edited.*/.exec(await operator.must(["events", "node1"], 60_000))?.[0],

@@ -111,7 +111,7 @@ test(
       ["bootstrap", "succeeded"],
     ]);
 
-    const document = `${await after.shell.must("cat /etc/corium/config.yaml")}\nupgrades: { automatic: download }\n`;
+    const document = `${await after.shell.must("cat /etc/corium/config.yaml")}\nupgrades: { automatic: download, source: { url: https://localhost/corium } }\n`;
     expect(await callLocalApi<object>(after, "/v1/config", { document })).toMatchObject({ status: "reconciled" });
     expect(await after.shell.must("systemctl is-active corium-upgrade.timer corium-disk-care.timer")).toBe(
       "active\nactive",

@@ -30,7 +30,7 @@ function apply(device: string): Promise<string> {
   const document = `role: single
 install: { disk: { serial: system } }
 disks:
-  - { name: data, device: ${device}, wipe: true, mountPoint: /srv/data }
+  - { name: data, device: ${device}, mountPoint: /srv/data }
   - { name: scratch, device: { serial: old }, wipe: true, mountPoint: /srv/scratch }
 `;
   writeFileSync(join(operator.directory, "node.yaml"), document);

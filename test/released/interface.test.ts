@@ -14,6 +14,22 @@ const readCompressed = (path: string): string => gunzipSync(readFixture(path)).t
 const DELIBERATE_BREAKS: readonly string[] = [
   // cctl supplies the key, and a node without one is degraded.
   "finding no-recipients: warning",
+  // These mean a certain failure or a lost value, so they are errors in a new document.
+  ...[
+    "link-local",
+    "no-source",
+    "no-value",
+    "node-refuses",
+    "not-yet",
+    "other-region",
+    "read-as-comment",
+    "schedule-window",
+    "split-value",
+    "unencrypted",
+    "unfilled-secret",
+    "unfilled-value",
+    "unstable-device",
+  ].map((code) => `finding ${code}: warning`),
 ];
 
 test("every command, flag, route, field, code and metric of cb540977 still exists", () => {

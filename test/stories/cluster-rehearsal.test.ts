@@ -353,9 +353,9 @@ test("a newer rule stops neither a restore nor a rehearsal for a value that the 
   const spare = await bootSpare();
   spare.machine.setHttp(async () => fail("unreachable", "the original is off"));
   const node = (swappiness: string): string => `node: { name: c1, sysctls: { vm.swappiness: ${swappiness} } }`;
-  await addBackup(NEWEST, `${node("10 percent")}\n`);
+  await addBackup(NEWEST, `${node("10 percent")}\nkubernetes:\n`);
   const write = (swappiness: string): void =>
-    writeClusterFile({ controllers: node(swappiness).replace("name: c1, ", "") });
+    writeClusterFile({ controllers: `${node(swappiness).replace("name: c1, ", "")}\n  kubernetes:` });
   for (const run of [() => restoreOnto(spare), () => rehearse(spare.address)]) {
     write("20 percent");
     const refused = await run();

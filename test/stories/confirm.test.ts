@@ -39,7 +39,10 @@ test("a change is kept when confirmed and rolled back when declined, and a scrip
   expect([hasAddon(), recorded(), phase()]).toEqual([true, withAddon, "succeeded"]);
 
   story.note("A script applies the change without a terminal and confirms it later.");
-  operator.put("node.yaml", `${withAddon}upgrades: { automatic: download }\n`);
+  operator.put(
+    "node.yaml",
+    `${withAddon}upgrades: { automatic: download, source: { url: https://localhost/corium } }\n`,
+  );
   await story.type(`${command} --yes`);
   await story.type("status node1");
   await story.type("operations node1");

@@ -116,7 +116,10 @@ describe("stories", () => {
     expect(fingerprintOfFiles()).toBe(before);
 
     story.note("The upgrade settings only change a timer, so nothing restarts.");
-    write("timer.yaml", `${withAddon}upgrades:\n  automatic: download\n  schedule: Mon 03:00\n`);
+    write(
+      "timer.yaml",
+      `${withAddon}upgrades:\n  automatic: download\n  source: { url: https://localhost/corium }\n  schedule: Mon 03:00\n`,
+    );
     await story.type("apply node1 --file timer.yaml --yes");
     expect(node.machine.unitTable.get("k0scontroller.service")?.mainPid).toBe(pid ?? -1);
     expect(fingerprintOfFiles()).not.toBe(before);
@@ -246,7 +249,7 @@ describe("stories", () => {
     const plan = await story.type("apply node1 --file node.yaml --dry-run --output json");
     const { etag } = JSON.parse(plan.out) as { readonly etag: string };
     expect((await story.type("apply node1 --file node.yaml --yes")).status).toBe(0);
-    write("later.yaml", `${withAddon}upgrades:\n  automatic: download\n`);
+    write("later.yaml", `${withAddon}upgrades:\n  automatic: download\n  source: { url: https://localhost/corium }\n`);
     const late = await story.type(`apply node1 --file later.yaml --yes --if-match ${etag}`);
     expect([late.status, late.err]).toEqual([
       1,

@@ -58,7 +58,10 @@ async function enrollNode(): Promise<void> {
   expect((await runCctl(operator, argv)).status).toBe(0);
   save("node.yaml", "role: single\nnode:\n  name: node1\n");
   node.bootstrap("role: single\nnode:\n  name: node1\n");
-  save("node.yaml", "role: single\nnode:\n  name: node1\nupgrades:\n  automatic: download\n");
+  save(
+    "node.yaml",
+    "role: single\nnode:\n  name: node1\nupgrades:\n  automatic: download\n  source: { url: https://localhost/corium }\n",
+  );
 }
 
 /** `diff` exits 5 when it finds a difference, which it always does in the guides. */

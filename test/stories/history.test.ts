@@ -20,7 +20,8 @@ import { type StoryNode, startStoryNode } from "./story-node.ts";
 setDefaultTimeout(60_000);
 
 const BASE = "role: single\nnode: { name: node1 }\n";
-const timer = (schedule: string): string => `${BASE}upgrades: { automatic: download, schedule: "${schedule}" }\n`;
+const timer = (schedule: string): string =>
+  `${BASE}upgrades: { automatic: download, source: { url: https://localhost/corium }, schedule: "${schedule}" }\n`;
 const ADDON = `${BASE}addons:\n  - { name: ingress, chart: "oci://r.example.com/ingress", version: 1.2.3 }\n`;
 
 let node: StoryNode;

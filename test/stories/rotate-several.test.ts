@@ -35,7 +35,10 @@ test("rotates the named nodes, then all known ones, and a rerun catches up a nod
 });
 
 test("changes no node if one would refuse", async () => {
-  fleet.operator.put("n3.yaml", "role: single\nnode: { name: n3 }\nupgrades: { automatic: download }\n");
+  fleet.operator.put(
+    "n3.yaml",
+    "role: single\nnode: { name: n3 }\nupgrades: { automatic: download, source: { url: https://localhost/corium } }\n",
+  );
   await fleet.type("apply n3 --file n3.yaml --confirm-within 2m --yes");
   const result = await fleet.type("ca rotate --to new --yes");
   expect([result.status, hasNewCa()]).toEqual([1, [false, false, false]]);

@@ -50,7 +50,7 @@ const addresses = JSON.stringify([
 export const RAID_NODE_DOCUMENT = `role: single
 raid:
   - {name: data, level: 1, devices: [{serial: A}, {serial: B}], mountPoint: /var/lib/k0s}
-upgrades: {automatic: download, schedule: "Sun 03:00"}
+upgrades: {automatic: download, source: {url: https://localhost/corium}, schedule: "Sun 03:00"}
 `;
 
 export function createFirstBootMachine(

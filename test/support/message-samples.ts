@@ -80,7 +80,8 @@ const decodeSamples: Samples<typeof yamlErrorMessages> = {
   ],
   valueless: [
     ["serial", "refused"],
-    ["mirror", "told"],
+    ["mirror", "lost"],
+    ["addons", "ignored"],
   ],
   missing: [["name"]],
   noValue: [["name"]],

@@ -107,7 +107,10 @@ const storageSamples: Samples<typeof storageValidationMessages> = {
   passphraseWithTpm: [[]],
   sizesCross: [["2TB", "1TB"]],
   kindOnBus: [["nvme", "mmc"]],
-  unstableDevice: [["/dev/sda"]],
+  unstableDevice: [
+    ["/dev/sda", false],
+    ["/dev/sda", true],
+  ],
   diskTemplate: [["{{ serial }}"]],
 };
 

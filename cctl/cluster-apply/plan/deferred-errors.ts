@@ -18,6 +18,7 @@ import { type Finding, formatFinding } from "../../../lib/core/finding.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { type ClusterSnapshot, mayBeReplaced, type PlannedMachine } from "../model.ts";
+import { readBackedUpSettings } from "../../../config/old-defaults.ts";
 
 const listDistinctFindings = (errors: readonly DeferredError[]): readonly Finding[] => [
   ...new Map(errors.map(({ finding }) => [formatFinding(finding), finding])).values(),
@@ -48,18 +49,22 @@ export function lintDeferredErrors({
   request,
   restore,
 }: Pick<ClusterSnapshot, "machines" | "request" | "restore">): readonly Finding[] {
-  const backedUp = restore && parseDocument(restore.backup.document, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document;
+  const backup = restore?.backup;
+  const backedUp =
+    backup &&
+    parseDocument(backup.document, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited: readBackedUpSettings(backup) })
+      .document;
   const known = machines
     .flatMap(({ status, action, current }) =>
       status.bootstrapped || action === "continue" ? (current?.document ?? []) : [],
     )
     .concat(backedUp ?? []);
-  const isSpared = ({ machine, status, action, current }: PlannedMachine, error: DeferredError): boolean => {
+  const isSpared = ({ machine, document, status, action, current }: PlannedMachine, error: DeferredError): boolean => {
     const { field } = error;
-    const hasValue = (earlier: Document): boolean => isUnchangedField(field, machine.settings, earlier);
+    const hasValue = (earlier: Document): boolean => isUnchangedField(field, document, earlier);
     if (status.bootstrapped && action !== "replace") return current !== undefined && hasValue(current.document);
     if (stopsBlankMachine(error)) return false;
-    if (mayBeReplaced(request, machine)) return mayHaveRunBefore(field, machine.settings, known);
+    if (mayBeReplaced(request, machine)) return mayHaveRunBefore(field, document, known);
     // A controller that joins must have the same add-ons and manifests as the others.
     return isClusterWideField(field) && known.some(hasValue);
   };

@@ -116,7 +116,7 @@ describe("correcting the document during the first boot", () => {
   });
 
   test("stops and removes the upgrade timer if automatic upgrades are dropped", async () => {
-    const before = `${base}upgrades: { automatic: download, schedule: "Sun 03:00" }\n`;
+    const before = `${base}upgrades: { automatic: download, source: { url: https://localhost/corium }, schedule: "Sun 03:00" }\n`;
     const host = hostConfiguredWith(before);
     const planned = await planCorrection(host, before, base);
     expect(planned.step?.timers).toEqual(["corium-upgrade.timer"]);

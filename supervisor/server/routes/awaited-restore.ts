@@ -30,6 +30,7 @@ import { parseRestoredDocument } from "../../../diff/proposal.ts";
 import { type Finding, hasErrors } from "../../../lib/core/finding.ts";
 import type { InheritedSettings } from "../../../config/inherited.ts";
 import { readBackedUpSettings } from "../../../config/old-defaults.ts";
+import { parseNodeDocument } from "../../../offline/check-document.ts";
 
 const documentSchema = z.string().meta({ description: "the document for the first boot" });
 
@@ -136,10 +137,13 @@ export const AWAITED_RESTORE_ROUTES: readonly Route[] = [
     schema: rehearsalSchema,
     limitBytes: 4 * MAX_DOCUMENT_BODY_BYTES,
     async run({ services, body, header }): Promise<RouteResult<"planRehearsal">> {
-      const document = parseFirstDocument(services, body.document, readBackedUpSettings(body.backup));
+      const inherited = readBackedUpSettings(body.backup);
+      const document = parseFirstDocument(services, body.document, inherited);
       if (!document.ok) return document.error;
+      const parse = (text: string, nowMs: number) =>
+        parseNodeDocument(text, { nowMs, inherited, allowsFutureCa: true });
       const earlier = { backedUp: parseBackupDocument(body.backup), nowMs: services.host.clock.nowMs() };
-      const { findings } = parseRestoredDocument(services.config.parse, body.document, earlier);
+      const { findings } = parseRestoredDocument(parse, body.document, earlier);
       if (hasErrors(findings)) return invalidDocumentProblem(findings);
       const preview = await previewRehearsal(services, body, document.value, readK0sConsentHeader({ header }));
       return preview.ok ? jsonResponse(200, preview.value) : refuse(preview.error);

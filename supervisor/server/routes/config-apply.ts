@@ -39,7 +39,8 @@ import {
   findLinkInConfirmation,
 } from "../plan-confirmation.ts";
 import { readK0sConsentHeader } from "../k0s-consent.ts";
-import { EARLIER_VALUES_HEADER, parseProposedDocument, parseWithEarlierValues } from "../../../diff/proposal.ts";
+import { parseProposedDocument } from "../../../diff/proposal.ts";
+import { parseFirstDocument } from "../parse-first-document.ts";
 
 export const applyRequestBodySchema = z.strictObject({
   document: z.string().optional(),
@@ -231,12 +232,6 @@ const invalidDocumentProblem = (problems: readonly Finding[]): ErrorResponse =>
     reason: "invalid-document",
     problems,
   });
-
-/** A blank machine knows nothing of the one that it replaces, so the caller decides about that one's values. */
-const parseFirstDocument = ({ services: { config, host }, header }: RouteContext<ApplyConfigRequest>, text: string) =>
-  header(EARLIER_VALUES_HEADER.toLowerCase()) === "accept"
-    ? parseWithEarlierValues(config.parse, text, host.clock.nowMs())
-    : config.parse(text);
 
 /** Returns the submitted document, or the node's current document with the submitted blocks merged in. */
 function resolveDocumentText({ services, body }: RouteContext<ApplyConfigRequest>): Result<string, ErrorResponse> {

@@ -31,8 +31,9 @@ import { refuseIfCallerLockedOut, refuseIfFirewallBlocksCaller } from "../addres
 import { refuseIfRecoveryKeyMissing } from "../require-recovery-key.ts";
 import { refuseOversizedBody, refuseInvalidSecrets, requestSecretsSchema } from "../secrets.ts";
 import type { RouteResult } from "../reply.ts";
-import { MAX_DOCUMENT_AND_CHARTS_BODY_BYTES } from "../route.ts";
+import { type RouteContext, MAX_DOCUMENT_AND_CHARTS_BODY_BYTES } from "../route.ts";
 import type { ApiServices } from "../services.ts";
+import { parseFirstDocument } from "../parse-first-document.ts";
 
 export const ENROLL_URL_PATH = "/v1/enroll";
 
@@ -97,7 +98,7 @@ export async function handleNodeClaimRequest(
     if (time !== undefined && !hasReliedOnClock(state)) {
       await setClockFromEnrollingClient(services, time, `the client claiming the node from ${requestContext.address}`);
     }
-    return claimNode(services, enrollment, body, requestContext);
+    return claimNode({ services, header: (name) => request.header(name) }, enrollment, body, requestContext);
   });
 }
 
@@ -163,11 +164,12 @@ export const hasReliedOnClock = (state: ApiServices["state"]): boolean =>
   (state.operations.running()?.steps.some(({ id, state: at }) => id === "clock" && at === "done") ?? false);
 
 async function claimNode(
-  services: ApiServices,
+  context: Pick<RouteContext, "services" | "header">,
   enrollment: ClaimCodeVerifier,
   body: EnrollRequest,
   requestContext: RequestContext,
 ): Promise<RouteResult<"enroll">> {
+  const { services } = context;
   const { state, host } = services;
   const nowMs = host.clock.nowMs();
   const authority = validateNewOperatorCa(body.operatorCA, Math.max(nowMs, state.meta.timeFloorMs()));
@@ -202,7 +204,7 @@ async function claimNode(
   }
   const ownDocumentRefusal = isReclaimed ? undefined : await checkOwnDocument(services, body, requestContext);
   if (ownDocumentRefusal !== undefined) return ownDocumentRefusal;
-  const sentDocument = checkSentDocument(services, body, authority.value);
+  const sentDocument = checkSentDocument(context, body, authority.value);
   if (!sentDocument.ok) return sentDocument.error;
   const lockOut = refuseIfCallerLockedOut(sentDocument.value, requestContext);
   if (lockOut !== undefined) return lockOut;
@@ -295,12 +297,12 @@ async function checkOwnDocument(
 }
 
 function checkSentDocument(
-  services: ApiServices,
+  context: Pick<RouteContext, "services" | "header">,
   body: EnrollRequest,
   authority: OperatorCa,
 ): Result<Document | undefined, ErrorResponse> {
   if (body.document === undefined) return ok(undefined);
-  const { findings, document } = services.config.parse(body.document);
+  const { findings, document } = parseFirstDocument(context, body.document);
   if (document === undefined || hasErrors(findings)) {
     return err(
       problem(400, "the document is invalid, and nothing was changed", {
@@ -311,7 +313,7 @@ function checkSentDocument(
   }
   const inline = document.api?.operatorCA;
   if (inline === undefined) return ok(document);
-  const other = validateNewOperatorCa(inline, services.host.clock.nowMs());
+  const other = validateNewOperatorCa(inline, context.services.host.clock.nowMs());
   if (other.ok && other.value.fingerprint === authority.fingerprint) return ok(document);
   return err(
     problem(
