@@ -19,7 +19,8 @@ let grants: FakeGrants;
 beforeEach(async () => {
   site = createClusterSite();
   await site.boot("c1", 11);
-  site.write(["c1"]);
+  await site.boot("w1", 21);
+  site.write(["c1", "w1"]);
   site.operator.put("secrets/s3", "key", { mode: 0o600 });
   expect((await site.apply()).status).toBe(0);
   grants = { records: [] };
@@ -104,7 +105,6 @@ describe("a revoked SSH key", () => {
   const applyAsColleague = () => run("cluster apply -f cluster.yaml --yes --no-kubeconfig --dir eve");
 
   beforeEach(async () => {
-    await site.boot("w1", 21);
     for (const name of ["c1", "w1"]) site.node(name).machine.unitTable.set(SSH_UNIT, { ...activeFakeUnit });
     write(["c1", "w1"]);
     await run("cluster apply -f cluster.yaml --yes");
