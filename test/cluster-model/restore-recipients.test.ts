@@ -20,8 +20,7 @@ test.each([
     const apply = async (recipients: readonly unknown[] | undefined, flags = ""): Promise<void> => {
       writeClusterFile(site, site.file);
       const text = site.operator.text("cluster.yaml") ?? "";
-      const block = "backup" in JSON.parse(text).all ? "all" : "controllers";
-      site.operator.put("cluster.yaml", unwrap(withDocumentField(text, [block, "backup", "recipients"], recipients)));
+      site.operator.put("cluster.yaml", unwrap(withDocumentField(text, ["controllers", "backup", "recipients"], recipients)));
       const { status, output } = await runProcess(site, `${APPLY_COMMAND} --yes${flags}`);
       expect(status, output).toBe(0);
     };
