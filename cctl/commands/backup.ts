@@ -54,7 +54,7 @@ export const backupCommands: readonly CctlCommand[] = [
   {
     words: ["backup", "key"],
     operands: "",
-    summary: "Print your public key for backup.recipients (created on first use)",
+    summary: "Print the public key for your backups, and create the key if you have none",
     example: "cctl backup key",
     flags: [],
     run: printKey,

@@ -30,6 +30,7 @@ import type { CctlContext } from "../cli/context.ts";
 import { findManagedNodes } from "../store/managed-nodes.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import { readSeenClusters } from "../store/seen-clusters.ts";
+import { keepNodeRecipients } from "../actions/recipients.ts";
 
 type ChangeHandlers = {
   readonly [Name in "plan" | "apply" | "keep" | "undo"]: (
@@ -55,8 +56,10 @@ export function createUiChangeHandlers(): ChangeHandlers {
       const findings = attachSourceLines(checked.findings, document);
       if (checked.document === undefined || hasErrors(checked.findings))
         return ok({ findings, listing: [], blockedReason: "The document is invalid; nothing was sent to the node." });
+      const completed = await keepNodeRecipients(client, document);
+      if (!completed.ok) return completed;
       const body = {
-        document,
+        document: completed.value,
         ...(confirmWithin !== "" && { confirmWithin }),
         ...(ownsPatch && { acknowledge: true }),
       };

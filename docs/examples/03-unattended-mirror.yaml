@@ -12,9 +12,5 @@ disks:
     device: /dev/disk/by-id/ata-EXAMPLE_0003 # A name like /dev/sdc may refer to another disk after a reboot.
     filesystem: xfs
     mountPoint: /srv/data
-backup:
-  enabled: true
-  recipients:
-    # Replace this with your own key from `cctl backup key`.
-    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
+backup: # `cctl iso customize` adds your key. On any other seed, put the output of `cctl backup key` in recipients.
   path: /srv/data/backups # This path keeps the backups off the disks that they protect.

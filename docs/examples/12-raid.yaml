@@ -9,9 +9,5 @@ raid:
     spares:
       - /dev/disk/by-id/ata-EXAMPLE_0003 # The spare takes over automatically, and events and status report it.
     mountPoint: /var/lib/k0s # k0s waits for this mount instead of starting on an empty directory.
-backup:
-  enabled: true # A mirror is not a backup, because a deletion affects both disks.
-  recipients:
-    # Replace this with your own key from `cctl backup key`.
-    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
+backup: # A mirror is not a backup, because a deletion affects both disks.
   keep: 14

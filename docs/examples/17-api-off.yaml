@@ -5,10 +5,6 @@ node:
   name: kiosk-12
 api:
   enabled: false # You cannot combine this value with any other field of the block.
-backup:
-  enabled: true
-  recipients:
-    # Replace this with your own key from `cctl backup key`.
-    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
+backup: # `cctl iso customize` adds your key. On any other seed, put the output of `cctl backup key` in recipients.
   # A schedule is in UTC unless it names a zone.
   schedule: "*-*-* 03:30:00 Asia/Tokyo" # Without quotes, YAML would read a value that starts with * as an alias.

@@ -9,12 +9,7 @@ upgrades:
     # This URL serves the bundles and the index.json that `./dev publish` signs.
     url: https://releases.example.net/corium
 backup:
-  enabled: true
-  recipients:
-    # Replace this with your own key from `cctl backup key`.
-    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
   schedule: "*-*-* 01:30:00 America/Los_Angeles" # The backup runs before the upgrade, not at the same time.
-  path: /var/corium/backups
   s3: # This copy survives the loss of the machine.
     endpoint: https://s3.example.net
     bucket: branch-backups

@@ -83,10 +83,6 @@ manifests:
           metadata: { name: lan, namespace: metallb-system }
           spec: { ipAddressPools: [lan] }
 backup:
-  enabled: true
-  recipients:
-    # Replace this with your own key from `cctl backup key`.
-    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
   schedule: "*-*-* 01:30:00 Europe/Berlin" # A schedule is in UTC unless it names a zone.
   path: /srv/vault/backups
 upgrades:

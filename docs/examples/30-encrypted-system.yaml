@@ -4,8 +4,5 @@ role: single
 install:
   disk: { type: nvme }
   encrypt: tpm2 # Encryption cannot be added after the installation.
-backup:
-  enabled: true
-  recipients:
-    # An unattended installation encrypts the recovery key to these. Replace this with your key from `cctl backup key`.
-    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
+# An unattended installation encrypts the recovery key to backup.recipients. `cctl iso customize` adds your key there.
+backup: {}

@@ -11,9 +11,6 @@ node:
 kubernetes:
   podSecurity: { exemptNamespaces: [traefik] } # Traefik needs host ports.
 backup:
-  enabled: true
-  recipients: # Replace this with your own key from `cctl backup key`.
-    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
   s3:
     endpoint: https://s3.example.net
     bucket: shop-backups

@@ -6,6 +6,12 @@ all:
   install:
     disk: { type: nvme }
   volumes: {} # A volume is on one node, so its pod waits while that node is down.
+  backup:
+    s3:
+      endpoint: https://s3.example.net
+      bucket: harbour
+      accessKeyId: harbour
+      secretAccessKeyFrom: { file: /etc/corium/secrets/s3 }
   firewall: # The speakers of MetalLB use this port with both protocols.
     allow: [{ port: 7946, from: [members] }, { port: 7946, protocol: udp, from: [members] }]
 

@@ -20,7 +20,10 @@ test.each([
     const apply = async (recipients: readonly unknown[] | undefined, flags = ""): Promise<void> => {
       writeClusterFile(site, site.file);
       const text = site.operator.text("cluster.yaml") ?? "";
-      site.operator.put("cluster.yaml", unwrap(withDocumentField(text, ["controllers", "backup", "recipients"], recipients)));
+      site.operator.put(
+        "cluster.yaml",
+        unwrap(withDocumentField(text, ["controllers", "backup", "recipients"], recipients)),
+      );
       const { status, output } = await runProcess(site, `${APPLY_COMMAND} --yes${flags}`);
       expect(status, output).toBe(0);
     };

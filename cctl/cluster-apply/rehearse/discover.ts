@@ -34,6 +34,7 @@ import { type SpareInstallation, isOriginalEncrypted, planInstallation } from ".
 import { checkBundles, checkSecrets, renderFounder, standInFor } from "./safe.ts";
 import { findFounder } from "./spare.ts";
 import { readBackedUpSettings } from "../../../config/old-defaults.ts";
+import { keepRecipientsOf } from "../../actions/recipients.ts";
 
 /** A part is absent if a problem has kept it from being planned. */
 export interface PlannedRehearsal {
@@ -86,9 +87,10 @@ export async function discoverRehearsal(
   const reader = await openSecretReader(session, machines, { founder: machine.value.name });
   if (!reader.ok) return reader;
   const found = await findNewestGoodBackup(session, { founder: searcher, machines, readSecret: reader.value.read });
-  const text = found.ok
+  const rendered = found.ok
     ? renderFounder(session, machine.value, bundles.images, readBackedUpSettings(found.value))
     : draft;
+  const text = rendered.ok && found.ok ? keepRecipientsOf(found.value.document, rendered.value) : rendered;
   if (!text.ok) return text;
   const founder = { ...searcher, text: text.value };
   const supplied = await checkSecrets(
