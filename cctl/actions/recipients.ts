@@ -8,26 +8,11 @@ import { usableAgeRecipients } from "../../config/values/age-key.ts";
 import { isSameFieldValue } from "../../diff/fields.ts";
 import { deriveAgeRecipients } from "../../lib/archive/age.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { readBackupKey, readOrCreateBackupKey } from "../cli/backup-key.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
-
-export const KEY_ELSEWHERE_FLAG: FlagSpec = {
-  name: "key-elsewhere",
-  help: "Allow new backup.recipients whose private keys are not on this computer",
-};
-
-export interface RecipientOptions {
-  /** The key file that stands in for the one in the store. */
-  readonly keyFile?: string | undefined;
-  readonly isKeyElsewhere?: boolean | undefined;
-}
-
-export const readRecipientFlags = ({ flags }: Pick<ParsedArguments, "flags">): RecipientOptions => ({
-  isKeyElsewhere: flags.has(KEY_ELSEWHERE_FLAG.name),
-});
+import { KEY_ELSEWHERE_FLAG, type RecipientOptions } from "../cli/recipient-flags.ts";
 
 export const isSameRecipientList = (a: readonly string[], b: readonly string[] = []): boolean =>
   isSameFieldValue("backup.recipients", a, b);

@@ -7,8 +7,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { PRUNE_FLAG, readPruneFlag } from "../actions/prune.ts";
-import { KEY_ELSEWHERE_FLAG, readRecipientFlags } from "../actions/recipients.ts";
-import { BACKUP_KEY_FLAG } from "../cli/backup-key.ts";
+import { KEY_ELSEWHERE_FLAG, readRecipientFlags } from "../cli/recipient-flags.ts";
 import { NO_BACKUP_FLAG } from "../cli/no-backup-flag.ts";
 import { PREFER_FLAG, readPreferFlag } from "../cli/prefer-flag.ts";
 import { formatCommand } from "../cli/suggested-command.ts";
@@ -91,7 +90,7 @@ export function readApplyRequest(
     movesAll: movesAll(args, cluster),
     rollBackData,
     skipsBackup: flags.has(NO_BACKUP_FLAG.name),
-    recipients: { ...readRecipientFlags(args), keyFile: flags.get(BACKUP_KEY_FLAG.name) },
+    recipients: readRecipientFlags(args),
     skip,
     prune: prune.value,
     parallel: parallel.value,

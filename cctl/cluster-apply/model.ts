@@ -26,7 +26,7 @@ import type { FirstTrust, MachineRecord } from "../store/cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import type { K0sChange, K0sConsent } from "../../lib/bundle/k0s-change.ts";
 import type { ExpectedCluster } from "../../api/datastore-disk.ts";
-import type { RecipientOptions } from "../actions/recipients.ts";
+import type { RecipientOptions } from "../cli/recipient-flags.ts";
 
 /** What the operator asks for, besides the file. Names are in lower case. */
 export interface ApplyRequest {

@@ -27,12 +27,8 @@ import {
   readPruneRequest,
   toPruneFields,
 } from "../actions/prune.ts";
-import {
-  KEY_ELSEWHERE_FLAG,
-  completeRecipientsForNode,
-  keepNodeRecipients,
-  readRecipientFlags,
-} from "../actions/recipients.ts";
+import { completeRecipientsForNode, keepNodeRecipients } from "../actions/recipients.ts";
+import { KEY_ELSEWHERE_FLAG, readRecipientFlags } from "../cli/recipient-flags.ts";
 import { sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import {
   type SecretsByName,
