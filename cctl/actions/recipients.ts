@@ -35,7 +35,7 @@ export async function checkNewRecipients(
   const usable = usableAgeRecipients(recipients);
   if (usable.length === 0) {
     return fail("no-recipients", "backup.recipients has only an example key from the manual, which nobody can use", {
-      hint: "remove backup.recipients, so that cctl supplies your key",
+      hint: "remove backup.recipients, so that your own key is used",
     });
   }
   if (isKeyElsewhere === true) return ok(undefined);

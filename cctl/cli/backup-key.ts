@@ -43,7 +43,7 @@ export async function readOrCreateBackupKey(
   if (!existing.ok) return existing;
   if (existing.value !== undefined) return ok(existing.value);
   if (io.ask === undefined && !isRequested) {
-    return fail("no-recipients", "you have no backup key, and cctl creates none without a terminal", {
+    return fail("no-recipients", "you have no backup key, and none is created without a terminal", {
       hint: `run \`cctl backup key\` on a computer that keeps its files, and copy ${store.path("backupKey")} to a safe place`,
     });
   }

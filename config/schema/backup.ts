@@ -163,7 +163,7 @@ const backupFields = z.strictObject({
       class: "host",
       isSet: true,
       description:
-        "The operators' age public keys. Any one of their private keys can decrypt a backup. Default: cctl keeps the nodes' list, or supplies your key. Without a recipient, no backups are created.",
+        "The operators' age public keys. Any one of their private keys can decrypt a backup. Default: the list that the nodes have, or else your own key. Without a recipient, no backups are created.",
       rule: `at most ${MAX_AGE_RECIPIENTS} keys, as printed by \`cctl backup key\``,
       examples: [[EXAMPLE_AGE_RECIPIENT]],
     }),

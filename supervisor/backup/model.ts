@@ -59,5 +59,5 @@ export interface BackupDestination {
 
 export const NO_BACKUP_KEY_ERROR = {
   message: "cannot create a backup: no encryption key is configured",
-  hint: "run `cctl backup key`, remove backup.recipients from the file and apply it, so that cctl supplies your key",
+  hint: "run `cctl backup key`, remove backup.recipients from the file and apply it, which adds your key",
 } as const;

@@ -167,7 +167,7 @@ export const MACHINE_CHECK_KINDS = {
     severity: "degraded",
     rank: "backup",
     summary: "backup.recipients has an example key",
-    fix: "remove that key from backup.recipients and apply the file; without the field, cctl supplies your key",
+    fix: "remove that key from backup.recipients and apply the file; without the field, the node keeps its other keys",
     graceMs: 0,
     apply: "never",
     area: "status",
