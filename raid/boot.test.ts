@@ -85,7 +85,8 @@ function machine(options: {
       env: { PATH: `${root}/bin:/usr/bin:/bin`, CORIUM_ROOT: root, CORIUM_WAIT: wait },
     });
     const log = existsSync(join(root, "log")) ? readFileSync(join(root, "log"), "utf8") : "";
-    return { ...result, mdadm: log.split("\n").filter((line) => line !== "" && !line.startsWith("--detail")) };
+    const read = (path: string): string => readFileSync(join(root, path), "utf8");
+    return { ...result, read, mdadm: log.split("\n").filter((line) => line !== "" && !line.startsWith("--detail")) };
   };
 }
 
@@ -208,6 +209,44 @@ test.each([
     expect([status, ...mdadm.slice(1)]).toEqual([0, ...changes.map((change) => `--grow /dev/md127 ${change}`)]);
   },
 );
+
+describe("write caches", () => {
+  const VIRTIO = "sys/class/block/vda/cache_type";
+  const SCSI = "sys/class/block/sda/device/scsi_disk/0:0:0:0/cache_type";
+  const members = (...names: string[]) =>
+    Object.fromEntries(
+      names.flatMap((name) => [
+        [`sys/block/md127/slaves/${name}`, ""],
+        [`sys/class/block/${name}/queue/write_cache`, "write back\n"],
+      ]),
+    );
+  const files = { ...members("vda", "sda"), [VIRTIO]: "write back\n", [SCSI]: "write back\n" };
+
+  test.each([
+    ["a workload's array", {}, "write through\n"],
+    ["a mounted array", { "etc/systemd/system/srv.mount": "What=/dev/disk/by-uuid/0123-abcd\n" }, "write back\n"],
+    ["an encrypted array", { "bin/blkid": "#!/bin/sh\necho crypto_LUKS\n" }, "write back\n"],
+  ])("a boot sets the caches under %s, and never stops the flushes", (_, more, cache) => {
+    const { status, read } = machine({ members: 2, files: { ...files, ...more } })("assemble");
+    expect([status, read(VIRTIO), read(SCSI)]).toEqual([0, cache, cache]);
+    expect(read("sys/class/block/vda/queue/write_cache")).toBe("write back\n");
+  });
+
+  test("names a disk whose cache stays on, and only touches the named array", () => {
+    const run = machine({ members: 2, running: true, files: members("sdb") });
+    expect(run("write-through other")).toMatchObject({ status: 0, stdout: "" });
+    const stdout = "array data: failed to turn off the write cache of sdb\n";
+    expect(run("write-through data")).toMatchObject({ status: 1, stdout });
+  });
+
+  test("an NVMe disk gets the 64 bytes of Set Features", () => {
+    const sgRaw = { "bin/sg_raw": '#!/bin/sh\necho "$@" >>"$CORIUM_ROOT/log"\n' };
+    const run = machine({ members: 2, running: true, files: { ...members("nvme0n1"), ...sgRaw } });
+    const bytes = Array.from({ length: 64 }, (_, at) => (at === 0 ? "09" : at === 40 ? "06" : "00"));
+    const mdadm = [`--readonly --cmdset=2 /dev/nvme0n1 ${bytes.join(" ")}`];
+    expect(run("write-through data")).toMatchObject({ status: 0, mdadm });
+  });
+});
 
 test("arrays detached: fails a pulled disk in a running array, and ignores a stopped array", () => {
   expect(machine({ members: 2, running: true })("detached").mdadm).toEqual([

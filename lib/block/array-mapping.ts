@@ -13,6 +13,12 @@ const TIMEOUT_MS = 120_000;
 
 export const MAP_MOUNTED_ARRAYS_ARGV = ["/usr/lib/corium/arrays", "map"] as const;
 
+export const turnOffWriteCachesArgv = (name: string): readonly string[] => [
+  "/usr/lib/corium/arrays",
+  "write-through",
+  name,
+];
+
 export const arrayMappingPath = (name: string): string => `/dev/mapper/${MAPPING_PREFIX}${name}`;
 
 /** Maps each running array whose filesystem has a mount unit, as a boot does. */

@@ -24,8 +24,12 @@ import {
   type WatcherDependencies,
 } from "../node/watch/watch-loop.ts";
 import { hasRaidAssemblyFinished, toExpectedRaidArray } from "../node/storage/array-stopped.ts";
+import { createCurrentDocumentReader } from "../node/document/current-document.ts";
+import { createWriteCacheGuard, listUnmappedArrays } from "./write-caches.ts";
 
-export interface ArrayWatchDependencies extends WatcherDependencies<"owned" | "meta" | "operations" | "replacements"> {
+export interface ArrayWatchDependencies extends WatcherDependencies<
+  "owned" | "meta" | "operations" | "replacements" | "baseline" | "documents"
+> {
   readonly identities: DiskIdentityReader;
 }
 
@@ -37,6 +41,8 @@ const FULL_INSPECTION_INTERVAL_MS = 60_000;
 export function createArrayWatcher(watch: ArrayWatchDependencies): Watcher {
   const { host } = watch;
   const memory = createWatcherStateStore<ArrayWatchState | undefined>(watch, undefined);
+  const readDocument = createCurrentDocumentReader(watch.state);
+  const turnOffWriteCaches = createWriteCacheGuard(watch);
   let seen: string | undefined;
   let inspectedAtMs = 0;
   let isUnused = false;
@@ -46,6 +52,8 @@ export function createArrayWatcher(watch: ArrayWatchDependencies): Watcher {
     isUnused = arrays.length === 0 && meta.get("in-service-at-ms") !== undefined && operations.running() === undefined;
     if (arrays.length === 0) return;
     const now = await readRaidStateFingerprint(host);
+    const document = readDocument()?.document;
+    await turnOffWriteCaches(document === undefined ? [] : listUnmappedArrays(document), now);
     // A new array changes constantly while it syncs, and the first boot needs the CPU.
     const canWait = now === seen || (seen !== undefined && isProvisioning(watch.state));
     if (canWait && host.clock.monotonicMs() - inspectedAtMs < FULL_INSPECTION_INTERVAL_MS) return;

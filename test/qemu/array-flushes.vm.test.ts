@@ -11,6 +11,7 @@ import { startVm } from "../../sandbox/qemu/vm.ts";
 import { testSeed } from "../support/seed.ts";
 import { serveCachedDisks } from "./harness/cached-disks.ts";
 import { getTestImage, prepareDirectLiveBoot } from "./harness/image.ts";
+import { turnOffWriteCachesArgv } from "../../lib/block/array-mapping.ts";
 import { mdadmCreateArgv } from "../../raid/argv.ts";
 
 const LIMIT_MS = 900_000;
@@ -41,11 +42,12 @@ const paths = (
 ).split("\n");
 
 /** Creates an array, syncs files on it, and returns what is wrong after each power loss that left damage. */
-async function findDamage(count: number, flags: string, isMapped: boolean) {
+async function findDamage(count: number, flags: string, isMapped: boolean, prepare = "") {
   const members = paths.slice(0, count).join(" ");
   disks.erase();
   await sh(`mdadm --create /dev/md0 --run --raid-devices=${count} ${flags} ${members}
     mdadm --wait /dev/md0 || true
+    ${prepare}
     mkfs.ext4 -q -b 4096 -E lazy_itable_init=0 /dev/md0
     ${isMapped ? `dmsetup create m --table "0 $(cat /sys/block/md0/size) delay /dev/md0 0 0"` : ""}
     mount ${isMapped ? "/dev/mapper/m" : "/dev/md0"} /run/m; echo 00 >/run/m/counter; sync`);
@@ -110,4 +112,12 @@ const PARITY_LOG = "--level=5 --bitmap=none --consistency-policy=ppl";
 
 test.each(["with", "without"])("RAID 5 with a partial parity log loses synced writes %s the mapping", async (word) => {
   expect((await findDamage(3, PARITY_LOG, word === "with")).join()).toContain("lost a synced write");
+});
+
+// This case comes last, because the caches stay off.
+test("RAID 1 without the mapping keeps every file once the node has turned the caches off", async () => {
+  const prepare = `mkdir -p /etc/mdadm/mdadm.conf.d
+    echo "ARRAY /dev/md/bare metadata=1.2 $(mdadm --detail --export /dev/md0 | sed -n 's/^MD_UUID/UUID/p')" >/etc/mdadm/mdadm.conf.d/corium-bare.conf
+    ${turnOffWriteCachesArgv("bare").join(" ")}`;
+  expect(await findDamage(2, creationFlags(1), false, prepare)).toEqual([]);
 });

@@ -21,13 +21,14 @@ import { findFreePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 const PASSPHRASE = "a horse of no battery";
 const MARK = "nobody reads this on the disk ".repeat(64);
 
-/** The volume `vault` is on an array and holds the data of k0s. `attic` is a general-purpose disk. */
+/** The volume `vault` is on an array and holds the data of k0s. `attic` is a general-purpose disk. The array `bare` has no volume. */
 const renderDocument = (attic: string): string => `role: single
 cluster: { name: demo }
 node: { name: node1 }
 api: { enabled: true }
 raid:
   - { name: crypt, level: 1, devices: [{ serial: data-a }, { serial: data-b }], filesystem: none }
+  - { name: bare, level: 1, devices: [{ serial: bare-virtio }, { serial: bare-scsi }, { serial: bare-nvme }], filesystem: none }
 luks:
   - { name: vault, device: /dev/md/crypt, unlock: tpm2, mountPoint: /var/lib/k0s }
   - name: attic
@@ -56,7 +57,12 @@ const format = ["--type", "luks2", "--pbkdf", "pbkdf2", "--pbkdf-force-iteration
 await runHostTool(["cryptsetup", "-q", "luksFormat", ...format, foreign, pathTo("key")]);
 const foreignHash = hashDiskImage(foreign);
 
-const disks: VmDiskOptions[] = [await createSystemDiskOverlay(image, directory), ...data];
+const bare = (["virtio", "scsi", "nvme"] as const).map((bus) => ({
+  serial: `bare-${bus}`,
+  bus,
+  path: createRawImage(pathTo(bus), 64),
+}));
+const disks: VmDiskOptions[] = [await createSystemDiskOverlay(image, directory), ...data, ...bare];
 let started: Vm | undefined;
 let recoveryKey = "";
 afterAll(async () => {
@@ -125,6 +131,16 @@ async function testKey(key: string): Promise<number | null> {
   return (await machine().shell.run(command, 300_000)).exitCode;
 }
 
+/** dm-crypt protects the array `crypt`, so only the disks of `bare` have their write caches turned off. */
+async function expectWriteCaches(): Promise<void> {
+  const { shell } = machine();
+  const read = (array: string): Promise<string> =>
+    shell.must(`cd /sys/block/$(basename $(readlink -f /dev/md/${array}))/slaves; cat [sv]d*/queue/write_cache`);
+  expect([await read("bare"), await read("crypt")]).toEqual(["write through\nwrite through", "write back\nwrite back"]);
+  const getFeature = `sg_raw --readonly --cmdset=2 /dev/nvme0n1 0a ${"00 ".repeat(39)}06${" 00".repeat(23)} 2>&1`;
+  expect(await shell.must(getFeature)).toMatch(/Result=0x0\b/);
+}
+
 describe("encrypted volumes", () => {
   test("refuses a disk with a foreign volume and a TPM that measures nothing, without writing a byte", async () => {
     const vm = await boot("tpm-a");
@@ -167,6 +183,7 @@ describe("encrypted volumes", () => {
     expect(dump.trim().split(/\s+/)).toEqual(["1", "tpm2"]);
     expect(await shell.must("cd /var/lib/corium/luks && stat -c '%n %a' *")).toBe("attic.key 600");
     expect(await shell.must("cat /proc/[0-9]*/cmdline | tr '\\0' ' '")).not.toContain("horse");
+    await expectWriteCaches();
     await shell.must(`printf '%s' '${MARK}' >/srv/attic/mark; sync`);
   }, 1_500_000);
 
@@ -213,6 +230,7 @@ describe("encrypted volumes", () => {
     const node = await until("in service with its volumes", isActiveWithVolumes);
     expect([stateOf(node, "vault"), stateOf(node, "attic")]).toEqual(["open", "open"]);
     expect(await shell.must("cat /srv/attic/mark")).toBe(MARK);
+    await expectWriteCaches();
     const before = await shell.must("journalctl -b -1 -o cat -u 'systemd-cryptsetup@*' -u corium-pods.service");
     expect(before).toContain("pods did not exit");
     expect(before.match(/systemd-cryptsetup@\S+: Deactivated successfully/g)).toHaveLength(2);
