@@ -117,7 +117,13 @@ export const hostValidationMessages = {
     problem(
       "value",
       "invalid URL for a journal collector",
-      "use https:// or http:// with a host, port and plain path; omit any user, password, query and trailing /upload",
+      "use https:// with a host, port and plain path; omit any user, password, query and trailing /upload",
+    ),
+  plainCollector: (): ValidationProblem =>
+    problem(
+      "value",
+      "an http:// collector would receive the journal, with its secrets, unencrypted",
+      "use https://, or the collector's IP address in one of the node's WireGuard tunnels",
     ),
   sshKey: (): ValidationProblem =>
     problem(

@@ -12,6 +12,12 @@ export const volumesValidationMessages = {
     ),
   reservedPath: (path: string, reserved: string): ValidationProblem =>
     problem("value", `${quoteUserText(path)} overlaps ${reserved}, which the system manages and may erase`, PATH_HINT),
+  pathMissing: (mountPoint: string, defaultPath: string): ValidationProblem =>
+    problem(
+      "missing",
+      `path is required, because the volumes would be on the system disk and not on ${mountPoint}`,
+      `set path to a directory on an array or encrypted volume, or to ${defaultPath} for the system disk`,
+    ),
   /** The value is not quoted, because it might contain a password. */
   invalidImage: (): ValidationProblem =>
     problem(

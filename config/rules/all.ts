@@ -3,6 +3,7 @@ import { validateApiConfig } from "./api.ts";
 import { validateBackupConfig, validateBackupStoreConfig } from "./backup.ts";
 import { validateBridges } from "./bridges.ts";
 import { validateNoDiskUsedTwice } from "./claims.ts";
+import { requireEncryptedLogUpload, requireVolumesPathBesideMount } from "./exposure.ts";
 import { validateFirewallConfig } from "./firewall.ts";
 import { validateHaConfig } from "./ha.ts";
 import { validateHandoverConfig } from "./handover.ts";
@@ -74,6 +75,8 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   validateZfsConfig,
   validateNoDiskUsedTwice,
   validateMountPoints,
+  requireVolumesPathBesideMount,
+  requireEncryptedLogUpload,
   validateLinksConfig,
   validateBridges,
   checkNetworkKernelArgs,

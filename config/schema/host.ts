@@ -157,7 +157,7 @@ export const logsSchema = z
         valueless: "told",
         normal: normalizeUrl,
         description: "URL of a collector that receives the whole journal, using the systemd-journal-upload protocol.",
-        rule: "an https or http URL without a trailing /upload",
+        rule: "a URL without a trailing /upload; https, unless the address is local or in a WireGuard tunnel",
         examples: ["https://logs.example.net:19532"],
       }),
   })

@@ -54,7 +54,7 @@ export const volumesSchema = z
         class: "safe",
         description:
           "Directory that holds the volumes. The default is on the data partition. If it is on a declared disk, array or encrypted volume, pods with a volume wait for that mount.",
-        rule: "under /var, /srv, /mnt or /opt; the same on every node; cannot change while volumes exist",
+        rule: "under /var, /srv, /mnt or /opt; required beside a mounted array or encrypted volume; the same on every node; cannot change while volumes exist",
         examples: ["/srv/data/volumes"],
       }),
     images: z

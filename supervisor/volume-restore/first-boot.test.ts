@@ -6,7 +6,7 @@ import { runBootstrap } from "../first-boot/bootstrap.ts";
 
 test("a first boot does not erase the disk that it is to restore from", async () => {
   const machine = createFirstBootMachine(`role: single
-volumes: {}
+volumes: { path: /var/lib/volumes }
 raid: [{ name: copies, level: 1, devices: [{ serial: A }, { serial: B }], mountPoint: /srv/copies, wipe: true }]
 backup: { enabled: true, recipients: [${(await generateBackupKeyPair()).recipient}], volumes: { path: /srv/copies/shop } }
 `);

@@ -264,7 +264,7 @@ function identity(generator: GeneratorState, role: string | undefined): PlainMap
     ...seldom(generator, "time", () => ({ servers: ["ntp.example.net"], wait: true })),
     ...seldom(generator, "logs", () => ({ maxSize: "1Gi", upload: "https://logs.example.net:19532" })),
     ...seldom(generator, "volumes", () => ({
-      ...maybe(generator, "path", () => "/srv/volumes"),
+      path: pickRandom(generator.draw, ["/srv/volumes", "/var/lib/volumes"]),
       ...maybe(generator, "images", () => ({ provisioner: "r.example.net:5000/lpp:v1", helper: "busybox:1.37" })),
     })),
     ...seldom(generator, "ups", () => ({

@@ -269,6 +269,7 @@ const hostSamples: Samples<typeof hostValidationMessages> = {
   noKubelet: [[]],
   profileOverruled: [["maxPods", "node.kubelet.maxPods"]],
   collector: [[]],
+  plainCollector: [[]],
   sshKey: [[]],
   sshKeyOptions: [[]],
   sshKeyType: [["a DSA key"]],

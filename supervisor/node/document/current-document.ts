@@ -19,7 +19,9 @@ export interface CurrentNodeDocument {
  * The returned reader caches the parsed document, because the status is polled every two seconds and a document can be
  * large.
  */
-export function createCurrentDocumentReader(state: NodeStateStore): () => CurrentNodeDocument | undefined {
+export function createCurrentDocumentReader(
+  state: Pick<NodeStateStore, "baseline" | "documents">,
+): () => CurrentNodeDocument | undefined {
   let cached: (CurrentNodeDocument & { readonly inherited: InheritedSettings }) | undefined;
   return () => {
     const stored = state.baseline.get()?.document ?? state.documents.latest();
