@@ -112,6 +112,8 @@ function explainRotation(
   if (registry !== undefined)
     return `run \`cctl cluster registry-password ${listUsers(field)} --registry ${shellQuote(registry)} --file ${file}\``;
   if (!field.startsWith("wireguard[")) return undefined;
-  const command = field.includes(".peers[") ? `preshared-key ${node} PEER` : `private-key ${node} PEER…`;
-  return `run \`cctl peer ${command} --file ${file}\`, or for a peer that is not a Corium node \`cctl apply ${node} --file DOCUMENT ${flag} --confirm-within 2m\``;
+  const command = field.includes(".peers[")
+    ? `cctl peer preshared-key ${node} PEER`
+    : `cctl peer private-key ${node} PEER…`;
+  return `run \`${command} --file ${file}\`, or for a peer that is not a Corium node \`cctl apply ${node} --file DOCUMENT ${flag} --confirm-within 2m\``;
 }

@@ -10,7 +10,7 @@ raid:
 luks:
   - name: vault
     device: /dev/md/data
-    # TPM unlocking needs Secure Boot. Keep a copy of the recovery key that cctl saves: without it,
+    # TPM unlocking needs Secure Boot. Keep a copy of the saved recovery key: without it,
     # a firmware update can lock the volume permanently.
     unlock: tpm2
     filesystem: xfs

@@ -34,9 +34,9 @@ const put = (name: string, version: number) => site.operator.put(`secrets/${name
 const read = (node: string, path: string) => /walrus-\d/.exec(site.node(node).machine.text(path) ?? "")?.[0];
 const stored = (name: string, node = "c1") => read(node, from(name).file);
 
-function write(all: object, controllers: object = {}): void {
+function write(all: object, controllers: object = {}, names = NAMES): void {
   const cluster = { name: "shop", endpoint: "10.0.0.50" };
-  site.write(NAMES, `all: ${JSON.stringify({ cluster, ...all })}\ncontrollers: ${JSON.stringify(controllers)}`);
+  site.write(names, `all: ${JSON.stringify({ cluster, ...all })}\ncontrollers: ${JSON.stringify(controllers)}`);
 }
 
 /** The settings follow the first boot, because only an apply fills in the passwords of these nodes. */
@@ -49,9 +49,12 @@ async function createCluster(secret: string, all: object, controllers: object = 
   expect(await diff()).toMatchObject({ status: 0 });
 }
 
-async function createClusterWithS3(): Promise<void> {
+/** Returns the settings of the controllers. */
+async function createClusterWithS3(): Promise<object> {
   const recipient = /age1\w+/.exec((await site.cctl("backup key")).all)?.[0];
-  await createCluster("s3", {}, { backup: { enabled: true, recipients: [recipient], s3 } });
+  const controllers = { backup: { recipients: [recipient], s3 } };
+  await createCluster("s3", {}, controllers);
+  return controllers;
 }
 
 test("a new S3 key is reported, planned and sent, and the old one cannot come back", async () => {
@@ -93,13 +96,15 @@ test("a key that an older release stored is replaced only with --secret", async 
 });
 
 test("a stale file does not stop the removal of a machine, and is not sent", async () => {
-  await createClusterWithS3();
+  const controllers = await createClusterWithS3();
+  await site.boot("w2", 13);
+  write({}, controllers, [...NAMES, "w2"]);
   put("s3", 2);
   await apply();
   put("s3", 1);
-  site.operator.put("cluster.yaml", site.operator.text("cluster.yaml")?.replace(/,\{"name":"w1".*?\}/, "") ?? "");
-  const { status, all } = await apply("--remove w1");
-  expect(site.log).toContain("reset w1");
+  write({}, controllers);
+  const { status, all } = await apply("--remove w2");
+  expect(site.log).toContain("reset w2");
   expect([status, stored("s3")]).toEqual([0, "walrus-2"]);
   expect(all).toMatch(/warning.*secrets\/s3 has a value that has since been replaced/);
 });
