@@ -12,6 +12,7 @@ import { listChartFiles } from "../../config/kubernetes/chart-files.ts";
 import type { LocalChartFile } from "../../offline/read-chart-files.ts";
 import { readLocalChartFiles } from "./chart-files.ts";
 import { parseWithEarlierValues } from "../../diff/proposal.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 
 export interface DocumentFile {
   /** The text to send. It has no merge keys, so that an older node, or one that rolls back, can read it. */
@@ -31,20 +32,24 @@ export interface DocumentFile {
 /**
  * Reads and validates a document. Certificate expiry is checked only for a new node, because only a node in service
  * knows which expired certificates it already runs with. A successor is a blank machine that restores a backup or
- * replaces a node, and may have the values that these had.
+ * replaces a node, and may have the values that these had. A known machine is one if it joins again, as after a restore.
  */
 export async function readValidatedDocument(
   context: CctlContext,
   file: string,
-  target: "new node" | "successor" | "node in service",
+  target: "new node" | "known machine" | "successor" | "node in service",
 ): Promise<Result<DocumentFile, AppError>> {
   const read = await readCheckedFile(context, file, {
     checksExpiry: target !== "node in service",
     consequence: "nothing was sent",
     check(text, options) {
       const check = (each: string, nowMs: number) => checkDocumentOffline(each, { ...options, nowMs });
-      const { findings, document } =
-        target === "successor" ? parseWithEarlierValues(check, text, options.nowMs) : check(text, options.nowMs);
+      const isSuccessor =
+        target === "successor" ||
+        (target === "known machine" && check(text, NOW_MS_FOR_APPLIED_DOCUMENT).document?.join !== undefined);
+      const { findings, document } = isSuccessor
+        ? parseWithEarlierValues(check, text, options.nowMs)
+        : check(text, options.nowMs);
       return { findings, value: document };
     },
   });

@@ -10,9 +10,9 @@ import { checkPreferredSubjects } from "./prefer-subjects.ts";
 
 const CONFLICT = { subject: "shop/db", sides: ["disk", "backup"].map((id) => ({ id, description: "" })) };
 
-function check(preferences: RestorePreferences): readonly string[] | string {
+function check(preferences: RestorePreferences, mayBeUsedElsewhere = true): readonly string[] | string {
   const conflict = qualifyConflict("w1", resolveConflict(CONFLICT, selectMachinePreferences("w1", preferences)));
-  const checked = checkPreferredSubjects(preferences, [conflict], ["w1:shop/photos"]);
+  const checked = checkPreferredSubjects(preferences, [conflict], ["w1:shop/photos"], { mayBeUsedElsewhere });
   return checked.ok ? checked.value : formatError(checked.error);
 }
 
@@ -25,14 +25,15 @@ test.each(["shop/dbb", "db", "w2:shop/db"])("refuses %s=disk if a general choice
 });
 
 test.each<RestorePreferences>([{}, { "*": "disk" }, { "shop/db": "backup" }])(
-  "only warns about a misspelled subject beside %j",
+  "refuses a misspelled subject beside %j",
   (others) => {
-    expect(check({ ...others, "w1:shop/bd": "disk" })).toEqual([
-      "--prefer w1:shop/bd=disk matches nothing in this plan; did you mean w1:shop/db?",
-    ]);
+    expect(check({ ...others, "w1:shop/bd": "disk" })).toMatch(/matches nothing[^]*did you mean w1:shop\/db\?/);
+    expect(check({ ...others, "shop/bd": "disk" })).toMatch(/matches nothing[^]*did you mean shop\/db\?/);
   },
 );
 
-test("only warns about a side that the general choice has not overruled", () => {
-  expect(check({ "*": "backup", "addons.web": "file" })).toEqual([expect.stringContaining("addons.web=file")]);
+test("only warns about another subject if an earlier run may have used it", () => {
+  const preferences = { "*": "backup", "addons.web": "file" };
+  expect(check(preferences)).toEqual([expect.stringContaining("addons.web=file")]);
+  expect(check(preferences, false)).toContain("correct it");
 });

@@ -82,26 +82,13 @@ function listRestoreWarnings(plan: ClusterPlan, restore: PlannedRestore): readon
   ];
 }
 
-export function formatUnusedBackup({
-  unusedBackup: backup,
-  request,
-  founder,
-  expectedCluster,
-}: ClusterPlan): readonly string[] {
-  if (backup === undefined) return [];
-  const exist = `backups of this cluster exist: ${backup.name} (${backup.place})`;
-  const lines =
-    expectedCluster === undefined
-      ? [
-          `warning: this plan creates a new, EMPTY cluster, but ${exist}`,
-          `  to restore the cluster instead: ${request.command} --restore`,
-        ]
-      : [
-          `warning: ${exist}; if the reused disk of ${founder} has a datastore, the first boot stops and shows both`,
-          `  to continue on that datastore, add --prefer datastore=disk${expectedCluster.hasWorkers ? "" : "; without that flag, a disk that has none gets a new cluster"}`,
-          "  it restores no volumes; with --restore you have the same choice, and lost volumes come back too",
-        ];
-  return lines.map((line) => escapeControlChars(line));
+export function formatUnusedBackup({ unusedBackup: backup, founder, expectedCluster }: ClusterPlan): readonly string[] {
+  if (backup === undefined || expectedCluster === undefined) return [];
+  return [
+    `warning: backups of this cluster exist: ${backup.name} (${backup.place}); if the reused disk of ${founder} has a datastore, the first boot stops and shows both`,
+    "  to continue on that datastore, add --prefer datastore=disk",
+    "  it restores no volumes; with --restore you have the same choice, and lost volumes come back too",
+  ].map((line) => escapeControlChars(line));
 }
 
 export const describeRestoredState = ({ backup, preview }: PlannedRestore): string =>

@@ -4,17 +4,10 @@
  */
 import { type AppError, fail, appError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { ApplyAnswer, ApplyBody, EnrollAnswer, EnrollBody } from "../../api/wire.ts";
+import type { ApplyBody, EnrollAnswer, EnrollBody } from "../../api/wire.ts";
 import { type NodeApiEndpoint, formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import {
-  type ApiResponse,
-  type NodeClient,
-  responseTimeoutMs,
-  connectTimeoutMs,
-  createNodeClient,
-  errorFromResponse,
-} from "../client/client.ts";
+import { responseTimeoutMs, connectTimeoutMs, errorFromResponse } from "../client/client.ts";
 import type { NodeHttpResponse } from "../../lib/client/connection.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
@@ -23,8 +16,7 @@ import { obtainVerifiedFingerprint } from "../shell/fingerprint.ts";
 import { pinAndNameNode } from "../nodes/naming.ts";
 import { completeRecipients } from "../actions/recipients.ts";
 import { KEY_ELSEWHERE_FLAG, readRecipientFlags } from "../cli/recipient-flags.ts";
-import { requestsEncryption, sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
-import { type PinnedNode, formatNodeNameAndAddress, stripNodeNameFromError } from "../store/pins.ts";
+import { requestsEncryption } from "../actions/recovery-key.ts";
 import { readNodeSelector } from "../store/store.ts";
 import { formatMissingInstallWarning, isInstallMissing } from "../output/first-boot.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -38,6 +30,13 @@ import {
 } from "../actions/secrets.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { confirmPlan } from "../shell/change.ts";
+import { EARLIER_VALUES_HEADER } from "../../diff/proposal.ts";
+import {
+  type UnsentDocument,
+  confirmUnseenWipe,
+  listWipingEntries,
+  sendDocumentAfterClaim,
+} from "./enroll-document.ts";
 
 export const enrollCommand: CctlCommand = {
   words: ["enroll"],
@@ -76,7 +75,9 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (args.flags.has("config") && args.flags.has("file"))
     return fail("usage", "--file and --config are the same option; pass only one");
   const file = args.flags.get("file") ?? args.flags.get("config");
-  const document = file === undefined ? undefined : await readValidatedDocument(context, file, "new node");
+  const isKnown = target.value.pinned !== undefined;
+  const document =
+    file === undefined ? undefined : await readValidatedDocument(context, file, isKnown ? "known machine" : "new node");
   if (document !== undefined && !document.ok) return document;
   const secrets = await collectEnrollmentSecrets(context, args, document?.value);
   if (!secrets.ok) return secrets;
@@ -97,6 +98,8 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
     operatorCa: authority.value,
     code: args.flags.get("code"),
     document: text?.value,
+    wipes: document && listWipingEntries(document.value.document),
+    headers: isKnown && document?.value.document.join !== undefined ? { [EARLIER_VALUES_HEADER]: "accept" } : {},
     secrets: secrets.value,
     wipesOwn: args.flags.has("wipe-own"),
     isPatchAcknowledged: args.flags.has("own-patch"),
@@ -157,20 +160,23 @@ interface Claim {
   readonly operatorCa: string;
   readonly code?: string | undefined;
   readonly document?: string | undefined;
+  /** The entries of the document that have `wipe: true`. */
+  readonly wipes?: readonly string[] | undefined;
+  readonly headers?: UnsentDocument["headers"];
   readonly secrets?: { readonly all: SecretsByName; readonly isAskedFor: boolean } | undefined;
   readonly wipesOwn?: boolean;
   readonly isPatchAcknowledged?: boolean;
 }
 
 /**
- * Claims a node, with its document unless the node needs a recovery key first. Only a claimed node accepts that key, so
- * the document and its secrets are then returned as `unsent`.
+ * Claims a node, with its document unless the node needs a recovery key first or may wipe a disk. The document and
+ * its secrets are then returned as `unsent`.
  */
 async function claimWithOrBeforeDocument(
   context: CctlContext,
   claim: Claim,
-): Promise<Result<{ readonly answer: NodeHttpResponse; readonly unsent?: ApplyBody }, AppError>> {
-  const { document, secrets, isPatchAcknowledged } = claim;
+): Promise<Result<{ readonly answer: NodeHttpResponse; readonly unsent?: UnsentDocument }, AppError>> {
+  const { document, secrets, isPatchAcknowledged, wipes = [], headers = {} } = claim;
   if (document === undefined) {
     const claimed = await claimNode(context, claim);
     return claimed.ok ? ok({ answer: claimed.value }) : claimed;
@@ -179,46 +185,31 @@ async function claimWithOrBeforeDocument(
   if (!code.ok) return code;
   const whole = { ...claim, code: code.value };
   const bare = { ...whole, document: undefined, secrets: undefined, isPatchAcknowledged: false };
-  const unsent: ApplyBody = {
+  const body: ApplyBody = {
     document,
     ...(isPatchAcknowledged === true && { acknowledge: true }),
     ...(secrets !== undefined && Object.keys(secrets.all).length > 0 && { secrets: secrets.all }),
   };
-  const send = async (isDeferred: boolean) => {
+  const unsent = { body, headers, mayWipe: wipes.length > 0 };
+  const send = async (isBare: boolean) => {
     // Nothing may agree to a document that the node found by itself, because the operator has given another one.
-    const claimed = await sendClaim(context, isDeferred ? bare : whole, refuseBootstrap);
-    return claimed.ok ? ok({ answer: claimed.value, ...(isDeferred && { unsent }) }) : claimed;
+    const claimed = await sendClaim(context, isBare ? bare : whole, refuseBootstrap);
+    return claimed.ok ? ok({ answer: claimed.value, ...(isBare && { unsent }) }) : claimed;
   };
   const isEncrypted = requestsEncryption(document);
-  const first = await send(isEncrypted);
+  const isDeferred = isEncrypted || unsent.mayWipe;
+  const first = await send(isDeferred);
   // A node with a document of its own starts on it when it is claimed, unless the claim replaces that document.
-  const retryCode = isEncrypted ? "would-bootstrap" : "recovery-key-missing";
-  const result = !first.ok && first.error.code === retryCode ? await send(!isEncrypted) : first;
-  if (result.ok && isEncrypted && result !== first) {
+  const retryCode = isDeferred ? "would-bootstrap" : "recovery-key-missing";
+  if (first.ok || first.error.code !== retryCode) return first;
+  const agreed = unsent.mayWipe ? await confirmUnseenWipe(context, wipes) : ok(undefined);
+  const result = agreed.ok ? await send(!isDeferred) : agreed;
+  if (result.ok && isEncrypted) {
     context.io.err(
       `cctl: warning: no recovery key was sent, because the claim had to replace a document that the node already had\n  hint: run cctl luks recovery-system ${formatNodeAddress(claim.address)}\n`,
     );
   }
   return result;
-}
-
-async function sendDocumentAfterClaim(
-  context: CctlContext,
-  node: PinnedNode,
-  body: ApplyBody,
-  file: string,
-): Promise<Result<ApplyAnswer, AppError>> {
-  const send = async (client: NodeClient): Promise<Result<ApiResponse<ApplyAnswer>, AppError>> => {
-    const keySent = await sendRecoveryKeyIfNeeded(context, client, body.document);
-    return keySent.ok ? client.post("/v1/config", body) : keySent;
-  };
-  const client = await createNodeClient(context, node.address);
-  const applied = client.ok ? await send(client.value) : client;
-  if (applied.ok) return ok(applied.value.json);
-  return fail(applied.error.code, `claimed ${node.address}, but failed to send its document`, {
-    cause: stripNodeNameFromError(formatNodeNameAndAddress(node), applied.error),
-    hint: `fix the cause, then run: cctl apply ${await readNodeSelector(context.store, node)} -f ${file}`,
-  });
 }
 
 /** Sends the claim, and prompts for the claim code if `claim` has none. The caller pins the node. */
@@ -237,13 +228,7 @@ async function sendClaim(
   claim: Claim,
   decideBootstrap: (plan: string) => Promise<Result<void, AppError>>,
 ): Promise<Result<NodeHttpResponse, AppError>> {
-  const {
-    address,
-    fingerprint,
-    document,
-    secrets = { all: {}, isAskedFor: false },
-    isPatchAcknowledged = false,
-  } = claim;
+  const { address, document, secrets = { all: {}, isAskedFor: false }, isPatchAcknowledged = false } = claim;
   const names = Object.keys(secrets.all);
   let body: EnrollBody = {
     ...(claim.code === undefined ? {} : { code: claim.code }),
@@ -253,7 +238,7 @@ async function sendClaim(
     ...(names.length === 0 ? {} : { secrets: secrets.all }),
   };
   const post = (isAcknowledged: boolean) =>
-    postEnrollment(context, address, fingerprint, isAcknowledged ? { ...body, acknowledge: true } : body);
+    postEnrollment(context, claim, isAcknowledged ? { ...body, acknowledge: true } : body);
   let response = await post(isPatchAcknowledged);
   if (!response.ok) return response;
   const formattedAddress = formatNodeAddress(address);
@@ -301,8 +286,7 @@ async function readClaimCode(
 /** Sends the enrollment request over a new connection that is pinned to the verified fingerprint. */
 async function postEnrollment(
   context: CctlContext,
-  address: NodeApiEndpoint,
-  fingerprint: string,
+  { address, fingerprint, headers }: Claim,
   body: EnrollBody,
 ): Promise<Result<NodeHttpResponse, AppError>> {
   const options = { address, fingerprint, timeoutMs: connectTimeoutMs, signal: context.io.signal };
@@ -312,7 +296,7 @@ async function postEnrollment(
     method: "POST",
     path: "/v1/enroll",
     // A machine without a clock battery does not know the time, so cctl sends its own.
-    headers: { "Corium-Time": new Date(context.clock.nowMs()).toISOString() },
+    headers: { ...headers, "Corium-Time": new Date(context.clock.nowMs()).toISOString() },
     body: JSON.stringify(body),
     idleTimeoutMs: responseTimeoutMs,
   });

@@ -57,7 +57,9 @@ export async function apply(operator: Operator, firstFlags = ""): Promise<void> 
     const { status, output } = await run(operator, task, flags);
     if (status === 0) return;
     const record = /want to start again, delete (\S+)/.exec(output)?.[1];
+    const startOver = /to start over without its data, pass (--prefer \S+)/.exec(output)?.[1];
     if (record !== undefined) await operator.site.operator.files.remove(record);
+    else if (startOver !== undefined) flags = `${flags} ${startOver}`.trim();
     else flags = chooseSide(task, flags, output);
   }
   failWith(operator, ["no hint leads anywhere"]);

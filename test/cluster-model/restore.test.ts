@@ -88,14 +88,6 @@ test("the backup is uploaded again after a power loss, and an interrupted restor
 });
 
 describe("without --restore", () => {
-  test("the plan points out that backups of this cluster exist", async () => {
-    const site = await loseSite();
-    await site.operator.files.remove(RECORD);
-    const { output } = await site.apply("--dry-run");
-    expect(output).toContain(`EMPTY cluster, but backups of this cluster exist: ${site.backup}`);
-    expect(output).toContain("cctl cluster apply -f cluster.yaml --restore");
-  });
-
   test("a restore that has started does not turn into a new cluster", async () => {
     const site = await loseSite();
     await site.apply(RESTORE, killAt("POST /v1/restore/prepare"));

@@ -203,6 +203,7 @@ function buildParameters({ id, method, path, query = [], hasEtag }: DocumentedRo
     })),
     ...(hasEtag === true ? conditions : []).map((name) => ref("parameters", name)),
     ...(id === "enroll" ? [ref("parameters", "Corium-Time")] : []),
+    ...(id === "enroll" ? [ref("parameters", "Corium-Earlier-Values")] : []),
     ...(id === "applyConfig"
       ? [
           ref("parameters", "Corium-Interface"),

@@ -89,4 +89,8 @@ export const checkPreferences = (
     snapshot.request.prefer ?? {},
     listConflicts(snapshot),
     [...earlier, snapshot].flatMap(listSubjects),
+    // Only a restore onto blank machines is sure to show all its subjects in one plan.
+    {
+      mayBeUsedElsewhere: snapshot.restore === undefined || snapshot.machines.some(({ action }) => action !== "set-up"),
+    },
   );

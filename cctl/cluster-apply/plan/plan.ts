@@ -33,6 +33,7 @@ import { addStorage, changesOnlyStorage } from "./storage.ts";
 import { toTunnelFields } from "./tunnel.ts";
 import { upgradesKubernetes, withK0sChanges } from "./versions.ts";
 import { loadWorkerProfile } from "./worker-profile.ts";
+import { lintEmptyCluster } from "./empty-cluster.ts";
 
 const DEFAULT_BATCH_SIZE = 10;
 /** By default the batches grow so that there are no more than this, which keeps a change within its time limit. */
@@ -70,8 +71,8 @@ export function planCluster(found: ClusterSnapshot): ClusterPlan {
     ...snapshot.problems,
     // A plan that resets or moves machines leaves the applications to the next one.
     ...(leavesChangesToNextPlan(nextPlan) ? [] : listApplicationProblems(snapshot)),
-    ...[lintCluster, lintGrowth, lintClusterMove, lintRestore, lintConflicts, lintSpace].flatMap((lint) =>
-      lint(snapshot),
+    ...[lintCluster, lintGrowth, lintClusterMove, lintRestore, lintEmptyCluster, lintConflicts, lintSpace].flatMap(
+      (lint) => lint(snapshot),
     ),
   ];
   const planOf = (...phases: readonly ApplyPhase[]): ClusterPlan => ({

@@ -176,7 +176,7 @@ export async function planRestore(
   const nextSteps = isDryRun ? formatRejoinInstructions(node, plan, await isManagedByFile(context, plan)) : "";
   const noStaleControllers = refuseIfStaleControllersReachable(plan.former.filter(({ isAnswering }) => isAnswering));
   const subjects = [DATASTORE_SUBJECT, ...(volumeData?.items ?? []).map(({ name }) => name)];
-  const preferred = checkPreferredSubjects(session.prefer, conflicts, subjects);
+  const preferred = checkPreferredSubjects(session.prefer, conflicts, subjects, { mayBeUsedElsewhere: true });
   if (preferred.ok) printWarnings(context.io, preferred.value);
   // The controllers that only the store knows are confirmed with --prefer.
   const areOff = requirePoweredOff(withData.value.plan.former, session.poweredOff);

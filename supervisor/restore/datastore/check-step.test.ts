@@ -63,6 +63,8 @@ async function createSurvivor(files: DiskFiles) {
   };
 }
 
+const BACKUP_NAME = "corium-n1-442d3cd4-20260302T013000.000Z.tar.age";
+
 describe("a datastore with encrypted Secrets", () => {
   const ownFile = "k0s: { patch: { spec: { api: { rawArgs: [--encryption-provider-config=/own] } } } }\n";
   const database = { "db/state.db": "\0k8s:enc:secretbox:v1:corium-1:\0" };
@@ -215,6 +217,7 @@ describe("a machine that creates its cluster", () => {
       { expectedCluster: { id: CLUSTER_ID, hasWorkers: true }, prefer: { datastore: "file" } },
     ],
     ["reset the workers", SINGLE, {}, { expectedCluster: { id: CLUSTER_ID, hasWorkers: true } }],
+    ["pass --prefer datastore=file", SINGLE, {}, { expectedCluster: { backup: BACKUP_NAME } }],
     ["leave out --prefer", SINGLE, {}, { expectedCluster: {}, prefer: { datastore: "disk" } }],
   ])("stops with: %s", async (message, document, files, fields) => {
     const { apply, expectUntouched } = await createSurvivor(files);

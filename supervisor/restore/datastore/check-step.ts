@@ -38,6 +38,7 @@ import {
 } from "./surviving-plan.ts";
 import { noteRestoreOnDataDisk, readSurvivingDatastore } from "./surviving.ts";
 import { SET_ASIDE_DIRECTORIES, stopK0sController } from "./swap.ts";
+import { parseBackupFileName } from "../../../lib/archive/names.ts";
 
 type State = Pick<NodeStateStore, "meta" | "operations">;
 type Outcome = Result<Exclude<DatastoreDecision["outcome"], "to-replace">, AppError>;
@@ -117,9 +118,11 @@ async function settle(
 function allowMissingDatastore({ meta }: State): Outcome {
   const { side, expected } = readDatastoreRequest(meta);
   if (expected === undefined || readRestoreRecord(meta) !== undefined) return ok("none");
-  if (expected.hasWorkers !== true && side !== "disk") return ok("none");
+  const hasBackup = parseBackupFileName(expected.backup ?? "") !== undefined;
+  if (expected.hasWorkers !== true && (hasBackup ? side === "file" : side !== "disk")) return ok("none");
+  const choice = hasBackup ? "pass --prefer datastore=file" : "leave out --prefer";
   return fail("last-controller", "the data disk has no datastore to continue on", {
-    hint: `add --restore to restore the cluster from its backup; to start a new cluster, ${expected.hasWorkers ? "reset the workers" : "leave out --prefer"}`,
+    hint: `add --restore to restore the cluster from its backup; to start a new cluster, ${expected.hasWorkers ? "reset the workers" : choice}`,
   });
 }
 
