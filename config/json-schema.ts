@@ -111,7 +111,7 @@ const CUSTOM_KEYWORDS = Object.keys({
   normal: 0,
   hidden: 0,
   isYaml11: 0,
-  valueless: 0,
+  refusesNull: 0,
   acceptsNull: 0,
   rule: 0,
   notYet: 0,
@@ -136,7 +136,7 @@ function allowNulls(schema: Record<string, unknown>, { shape }: z.ZodObject): vo
   };
   for (const [name, field] of Object.entries(properties)) {
     const meta = shape[name] === undefined ? undefined : getFieldMeta(shape[name]);
-    const isRefused = meta?.valueless === "refused" && meta.acceptsNull !== true;
+    const isRefused = meta?.refusesNull === true && meta.acceptsNull !== true;
     if (!required.includes(name) && !isRefused) allowNull(field);
     // In a map of strings, such as labels, individual values may be null too.
     const values = field["additionalProperties"] as Record<string, unknown> | undefined;

@@ -26,14 +26,12 @@ export const roleSchema = z.enum(["single", "controller", "controller+worker", "
 export const clusterSchema = z
   .strictObject({
     name: dnsLabelSchema.default("corium").meta({
-      valueless: "told",
       class: "immutable",
       description: "Name of the cluster.",
       rule: "a lowercase DNS label of up to 63 characters",
       examples: ["harbour"],
     }),
     endpoint: hostnameOrIpSchema.optional().meta({
-      valueless: "told",
       class: "immutable",
       description:
         "Address that clients and joining nodes use to reach the Kubernetes API server. It is the first name in the server's certificate.",

@@ -21,9 +21,9 @@ export function findEmptyKeyProblem(
   { name, field }: Omit<KeyWithoutValue, "path">,
   { isBlank, losesNothing = false }: { readonly isBlank: boolean; readonly losesNothing?: boolean },
 ): ValidationProblem | undefined {
-  const { valueless, acceptsNull } = getFieldMeta(field);
+  const { refusesNull, acceptsNull } = getFieldMeta(field);
   if (acceptsNull === true && !isBlank) return undefined;
-  if (valueless === "refused") return yamlErrorMessages.valueless(name, "refused");
+  if (refusesNull === true) return yamlErrorMessages.valueless(name, "refused");
   const { kind } = getSchemaShape(field);
   const isIgnored = !isBlank || losesNothing || acceptsNull === true || kind === "list" || kind === "record";
   return yamlErrorMessages.valueless(name, isIgnored ? "ignored" : "lost");

@@ -51,7 +51,7 @@ const allowRule = z.strictObject({
   from: boundedListSchema(MAX_DOCUMENT_LIST_ENTRIES, groupOrSourceRange)
     .optional()
     .meta({
-      valueless: "refused",
+      refusesNull: true,
       normal: normalizeSources,
       description: "Who may connect to the port. Default: anyone.",
       rule: `1 to ${MAX_DOCUMENT_LIST_ENTRIES} entries, each an IP address, a range, members or operators`,
@@ -103,7 +103,7 @@ export const firewallSchema = z
   })
   .optional()
   .meta({
-    valueless: "refused",
+    refusesNull: true,
     acceptsNull: true,
     normal: (block?: { enabled?: boolean }) => (block?.enabled === false ? undefined : block),
     description:

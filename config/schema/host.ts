@@ -78,14 +78,14 @@ export const kubeletSchema = z
       .optional()
       .meta({
         class: "safe",
-        valueless: "refused",
+        refusesNull: true,
         description: "Maximum number of processes and threads in each new pod. Default: half of the machine's PIDs.",
         rule: "100 to 4194304",
         examples: [4096],
       }),
     seccompDefault: switchSchema.meta({
       class: "safe",
-      valueless: "refused",
+      refusesNull: true,
       description:
         "Give new containers the seccomp profile RuntimeDefault, unless they name another or are privileged. Default: true.",
       examples: [false],
@@ -154,7 +154,6 @@ export const logsSchema = z
       .optional()
       .meta({
         class: "host",
-        valueless: "told",
         normal: normalizeUrl,
         description: "URL of a collector that receives the whole journal, using the systemd-journal-upload protocol.",
         rule: "a URL without a trailing /upload; https, unless the address is local or in a WireGuard tunnel",
@@ -176,7 +175,6 @@ export const sshAccessSchema = z
       .meta({
         class: "host",
         normal: createUnorderedListNormalizer(normalizeSshKeyLine),
-        valueless: "told",
         description:
           "SSH public keys that may log in as root on port 22. The SSH server runs only while at least one key is set.",
         rule: `lines from .pub files (ssh-ed25519 AAAA… ann@example.net), without options, or PuTTY (RFC 4716) exports; at most ${MAX_DOCUMENT_LIST_ENTRIES}`,
@@ -210,7 +208,7 @@ export const apiListenSchema = boundedListSchema(
   .optional()
   .meta({
     class: "guarded",
-    valueless: "refused",
+    refusesNull: true,
     normal: createUnorderedListNormalizer(normalizeIp),
     description:
       "IP addresses on which the API serves operators. If omitted, or while the node has none of these addresses, all addresses are used.",
@@ -225,7 +223,7 @@ export const apiAllowFromSchema = boundedListSchema(
   .optional()
   .meta({
     class: "guarded",
-    valueless: "refused",
+    refusesNull: true,
     normal: createUnorderedListNormalizer(normalizeSourceRange),
     description:
       "Source addresses from which operators may connect to the API. Default: any. Requests between nodes need no entry.",

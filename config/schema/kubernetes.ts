@@ -32,7 +32,7 @@ const podSecuritySchema = z
   })
   .optional()
   .meta({
-    valueless: "refused",
+    refusesNull: true,
     normal: (block?: { level?: string }) => (block?.level === "privileged" ? undefined : block),
     assumed: { level: "privileged" },
     description:
@@ -60,7 +60,7 @@ export const kubernetesSchema = z
       }),
     encryptSecrets: switchSchema.meta({
       class: "safe",
-      valueless: "refused",
+      refusesNull: true,
       description:
         "Encrypt Secrets and k0s's Chart objects in the datastore. Only install.encrypt protects a stolen disk. Default: true, unless k0s.patch configures encryption.",
       rule: "controllers only; not allowed if k0s.patch sets encryption-provider-config",
@@ -68,7 +68,7 @@ export const kubernetesSchema = z
     }),
     audit: switchSchema.meta({
       class: "safe",
-      valueless: "refused",
+      refusesNull: true,
       description:
         "Record who changes an object or reads a Secret, without the content, in the journal of each controller. Default: true, unless k0s.patch configures an audit log.",
       rule: "controllers only; not allowed if k0s.patch sets audit-policy-file or audit-log-path",

@@ -146,7 +146,6 @@ const route = z.strictObject({
     examples: ["198.51.100.0/24"],
   }),
   via: address.optional().meta({
-    valueless: "told",
     normal: (via?: string) => via && normalizeIp(via),
     description: "Next-hop router. If omitted, the destination is directly reachable on the link.",
     rule: "an address of the same IP family as the destination",
@@ -201,7 +200,6 @@ const link = z.strictObject({
   )
     .optional()
     .meta({
-      valueless: "told",
       normal: (mac?: string) => mac && normalizeInterfaceMatch(mac),
       description:
         "MAC address of the bond or bridge, and of the VLANs on it. Use a member's address to keep its DHCP reservation. Default: an address generated for this installation.",
@@ -218,7 +216,6 @@ const link = z.strictObject({
     .default([])
     .meta({
       normal: distinct(normalizeIp),
-      valueless: "told",
       description: "Static IP addresses of the link. The order matters: the first may be used as the node's address.",
       rule: "at most 16 addresses as IP/prefix; must not overlap a cluster range or an overlay",
       examples: [["192.0.2.10/24", "2001:db8::10/64"]],
@@ -243,7 +240,6 @@ const link = z.strictObject({
     .union([address, boundedListSchema(2, address)])
     .default([])
     .meta({
-      valueless: "told",
       normal: (value: string | string[] = []) => [value].flat().map(normalizeIp).toSorted(),
       description: "Default gateway, or a list with one for IPv4 and one for IPv6.",
       rule: "the link needs an address or DHCP in the same IP family; only one per IP family across all links",
@@ -298,7 +294,6 @@ export const networkLinksSchema = boundedListSchema(64, link)
   .meta({
     class: "guarded",
     isSet: true,
-    valueless: "told",
     description:
       "Physical network interfaces, bonds, VLANs and bridges. An interface that is not listed keeps the configuration it had at boot.",
     rule: "at most 64 links; the address that identifies the node cannot be changed or removed",
@@ -312,7 +307,6 @@ export const dnsSchema = z
       .meta({
         class: "safe",
         normal: distinct(normalizeIp),
-        valueless: "told",
         description:
           "DNS servers that the node and its pods use instead of those from DHCP, router advertisements or the nameserver= kernel argument.",
         rule: "at most 3 IP addresses, because pods receive no more than that",
@@ -360,7 +354,6 @@ export const timeSyncSchema = z
       .meta({
         class: "safe",
         normal: distinct((server) => normalizeIp(withoutFinalDot(server)).toLowerCase()),
-        valueless: "told",
         description: "NTP servers to use instead of those from DHCP or the corium.ntp= kernel argument.",
         rule: "at most 8 host names or IP addresses",
         examples: [["ntp.example.net"]],

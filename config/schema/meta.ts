@@ -6,12 +6,6 @@ import { isOptionalSchema } from "./walk.ts";
 /** Classifies how a change to a field is handled on a running node. */
 export type FieldClass = "safe" | "host" | "guarded" | "spent" | "immutable" | "own-verb";
 
-/**
- * How to treat a key that has no value. `refused` is an error, for fields whose absence widens what the document
- * matches or allows. `told` is a warning, for fields where only a setting is lost.
- */
-export type EmptyValuePolicy = "refused" | "told";
-
 /** Corium's own field metadata, for which JSON Schema has no keywords. */
 export interface DocumentFieldSchemaMeta {
   /**
@@ -38,8 +32,8 @@ export interface DocumentFieldSchemaMeta {
    * Marks a free-form map that its consumer (Helm or k0s) parses as YAML 1.1, where `no` is false and `0400` is 256.
    */
   isYaml11?: true;
-  /** How to treat this key if it has no value. The default is `told`. */
-  valueless?: EmptyValuePolicy;
+  /** Marks a field whose absence widens what the document matches or allows, so that it may never be empty or `null`. */
+  refusesNull?: true;
   /** If set, an explicit `null` means that the field is absent on purpose, and a rule of its own decides about a blank value. */
   acceptsNull?: true;
   /** Describes the constraint that a value must meet in addition to its type. */

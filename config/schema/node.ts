@@ -39,7 +39,6 @@ const addressOrSubnet = checkedStringSchema((value) => {
 export const nodeBlockSchema = z
   .strictObject({
     name: dnsLabelSchema.optional().meta({
-      valueless: "told",
       class: "immutable",
       description: "Host name of the node. Default: derived from the machine.",
       rule: "a lowercase DNS label of up to 63 characters",
@@ -48,7 +47,6 @@ export const nodeBlockSchema = z
     addresses: boundedListSchema(MAX_DOCUMENT_LIST_ENTRIES, addressOrSubnet)
       .optional()
       .meta({
-        valueless: "told",
         class: "host",
         normal: (list: readonly string[] = []) => (list.length === 0 ? undefined : list.map(normalizeSourceRange)),
         description:

@@ -56,7 +56,6 @@ export const caTrustSchema = z
       .meta({
         class: "safe",
         normal: (value?: readonly string[]) => absentIfEmpty(canonicalCertificates(value ?? [])),
-        valueless: "told",
         description:
           "Certificates that Corium, k0s, Helm and containerd trust in addition to the public CAs: a root CA, an issuing CA or a server's own certificate. A change restarts k0s.",
         rule: `one or more PEM certificates or PKCS #7 chains per entry, without private keys; at most ${MAX_DOCUMENT_LIST_ENTRIES} entries`,
@@ -84,7 +83,6 @@ const proxyUrl = (scheme: string) =>
     .meta({
       class: "safe",
       normal: normalizeUrl,
-      valueless: "told",
       description: `Proxy for ${scheme}:// URLs. If omitted, the node connects to them directly.`,
       rule: "an http or https URL with a host and port, without a user or password",
       examples: ["http://proxy.example.net:3128"],
@@ -190,7 +188,6 @@ const registry = z.strictObject({
     .meta({
       class: "safe",
       normal: (value?: readonly string[]) => absentIfEmpty([...new Set(value?.map(normalizeMirror))]),
-      valueless: "told",
       description:
         "Mirrors to try before the registry, in this order. A mirror uses the CA and credentials of the registries entry for its own host.",
       rule: `at most ${MAX_MIRRORS} https or http URLs without a user or password; a path that starts with /v2/ is used as the API root`,
@@ -199,7 +196,6 @@ const registry = z.strictObject({
   ca: certificates.optional().meta({
     class: "safe",
     normal: (value?: string) => value && canonicalCertificates([value]).join(""),
-    valueless: "told",
     description: "Additional CA certificates that containerd trusts for this host.",
     rule: "one or more PEM certificates or PKCS #7 chains, without private keys",
     examples: [CA_EXAMPLE],

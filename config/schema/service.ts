@@ -59,7 +59,6 @@ export const haSchema = z
     )
       .optional()
       .meta({
-        valueless: "told",
         class: "safe",
         normal: (match?: string) => match && normalizeInterfaceMatch(match),
         description:

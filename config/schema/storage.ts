@@ -9,7 +9,6 @@ import type { ValidationProblem } from "../messages/codes.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { RESERVED_STATE_DIR_ENTRIES } from "../../lib/core/paths.ts";
 import { isStorageName } from "../values/names.ts";
-import type { EmptyValuePolicy } from "./meta.ts";
 import { nonEmptyStringSchema, freeFormMapSchema, secretSourceSchema, checkedStringSchema } from "./fields.ts";
 import { normalizeDiskSize, parseSize, SIZE_PATTERN } from "../values/size.ts";
 
@@ -37,20 +36,20 @@ const identity = checkedStringSchema((value) =>
 );
 
 /** An empty selector field is an error, because without it the selector could match another disk that holds data. */
-const valueless: EmptyValuePolicy = "refused";
+const refusesNull = true;
 
 const selector = z
   .strictObject({
     serial: identity
       .optional()
-      .meta({ valueless, description: "Serial number of the disk.", examples: ["EXAMPLE0001"] }),
+      .meta({ refusesNull, description: "Serial number of the disk.", examples: ["EXAMPLE0001"] }),
     wwn: identity.optional().meta({
-      valueless,
+      refusesNull,
       description: "World Wide Name (WWN) of the disk. Quote the value.",
       examples: ["0x5000c500a0b1c2d3"],
     }),
     model: identity.optional().meta({
-      valueless,
+      refusesNull,
       description: "Model name of the disk.",
       rule: "a glob pattern",
       examples: ["EXAMPLE SSD 9?0*"],
@@ -58,20 +57,20 @@ const selector = z
     type: z
       .enum(["nvme", "ssd", "hdd"])
       .optional()
-      .meta({ valueless, description: "Type of disk.", examples: ["nvme"] }),
+      .meta({ refusesNull, description: "Type of disk.", examples: ["nvme"] }),
     bus: z
       .enum(["nvme", "sata", "sas", "usb", "virtio", "mmc"])
       .optional()
-      .meta({ valueless, description: "Bus that the disk is attached to.", examples: ["sata"] }),
+      .meta({ refusesNull, description: "Bus that the disk is attached to.", examples: ["sata"] }),
     minSize: size.optional().meta({
-      valueless,
+      refusesNull,
       normal: normalizeDiskSize,
       description: "Minimum size of the disk.",
       rule: SIZE_RULE,
       examples: ["500GB"],
     }),
     maxSize: size.optional().meta({
-      valueless,
+      refusesNull,
       normal: normalizeDiskSize,
       description: "Maximum size of the disk.",
       rule: SIZE_RULE,
@@ -164,7 +163,6 @@ export function findMountPointProblem(value: string): ValidationProblem | undefi
 const mountPoint = checkedStringSchema(findMountPointProblem, { pattern: "^/(var|srv|mnt|opt)/.*[^/ ]$" })
   .optional()
   .meta({
-    valueless: "told",
     class: "immutable",
     description: "Directory where the filesystem is mounted.",
     rule: "under /var, /srv, /mnt or /opt; must be unique; not allowed with filesystem none",
@@ -328,14 +326,12 @@ export const zfsSchema = z
 export const installBlockSchema = z
   .strictObject({
     disk: device.meta(disk("The disk that the live system installs Corium to.", "0001")),
-    mirror: device
-      .optional()
-      .meta({ valueless: "told", ...disk("A second disk that mirrors the system disk.", "0002") }),
+    mirror: device.optional().meta(disk("A second disk that mirrors the system disk.", "0002")),
     encrypt: z
       .enum(["tpm2"])
       .optional()
       .meta({
-        valueless: "refused",
+        refusesNull: true,
         class: "immutable",
         description:
           "Encrypt the state and data partitions. The TPM unlocks them at boot; if it refuses, you need the recovery key. To change this field, install the node again; a reset is not enough.",

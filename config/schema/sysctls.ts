@@ -62,7 +62,7 @@ function findSysctlProblem(
 }
 
 export const sysctlsSchema = z
-  .record(z.string(), z.union([z.string(), z.int()]).meta({ valueless: "told" }))
+  .record(z.string(), z.union([z.string(), z.int()]))
   .superRefine((map, context) => {
     const firstSpellings = new Map(
       Object.keys(map)

@@ -57,7 +57,7 @@ const hubSchema = z
   })
   .optional()
   .meta({
-    valueless: "refused",
+    refusesNull: true,
     description:
       "Makes this interface a hub for management tunnels: operators reach the other peers, which can only respond.",
     rule: "not allowed with nodeAddress",
@@ -148,7 +148,6 @@ export const wireguardSchema = z
             )
               .optional()
               .meta({
-                valueless: "told",
                 description: "Address and port of the peer. If omitted, the peer must initiate the connection.",
                 rule: "host:port, or [IPv6]:port",
                 examples: ["hub.example.net:51820", "[2001:db8::2]:51820"],
