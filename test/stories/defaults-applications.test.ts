@@ -2,18 +2,16 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
 import { installFakeBackups } from "../support/fake-backups.ts";
-import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { openUiSession } from "../support/ui.ts";
 import { type ClusterSite, createClusterSite } from "./cluster-site.ts";
 import { activeFakeUnit } from "./story-node.ts";
 
 setDefaultTimeout(120_000);
 
-const { recipient } = await generateBackupKeyPair();
 let site: ClusterSite;
 
 function write(addon: object, more: object = {}): void {
-  const backup = { recipients: [recipient], volumes: { path: "/srv/data" } };
+  const backup = { volumes: { path: "/srv/data" } };
   const all = { cluster: { name: "shop", endpoint: "10.0.0.50" }, volumes: {}, backup, ...more };
   const addons = [{ name: "shop", namespace: "shop", chart: "oci://r.example/shop", ...addon }];
   site.write(["c1", "w1"], `all: ${JSON.stringify(all)}\ncontrollers: ${JSON.stringify({ addons })}`);
