@@ -23,6 +23,7 @@ import {
   startFakeMountUnit,
   bootWithFakeStorage,
 } from "./storage-fixture.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 
 cacheParsedDocuments();
 
@@ -172,10 +173,13 @@ describe("refuses without writing anything", () => {
     "a document that removes an entry": [withDisks(MEDIA) + MIRROR, /also changes disks\[raw\]/],
     "a disk with data": [disk("D"), /disks\[new\]\.device: disk .*serial D.* contains data/],
     "a raw disk in service, which looks blank": [
-      withDisks(MEDIA, RAW, "{ name: new, device: /dev/sdf, wipe: true }"),
+      withDisks(MEDIA, RAW, "{ name: new, device: /dev/disk/by-id/virtio-BLANK, wipe: true }"),
       /serial BLANK.* is already used by disks\[raw\]/,
     ],
-    "a mounted disk": [withDisks(MEDIA, RAW, "{ name: new, device: /dev/sdc, wipe: true }"), /in use by a mount/],
+    "a mounted disk": [
+      withDisks(MEDIA, RAW, "{ name: new, device: /dev/disk/by-id/virtio-C, wipe: true }"),
+      /in use by a mount/,
+    ],
     "a mount point inside a k0s directory": [at("/var/lib/k0s/etcd"), /a directory that k0s uses/],
     "a mount point above a k0s directory": [at("/opt/cni"), /a directory that k0s uses/],
     "a mount point that is not empty": [at("/srv/full"), /is not empty.*precious/],
@@ -270,7 +274,9 @@ describe("rolling back an addition", () => {
     const { host, node, state, written, reboot } = setUp();
     host.programs.set("mkfs.ext4", (_, fake) => (fake.dieAt(1, "before"), ""));
     const text = withDisks("{ name: new, device: /dev/sdc, mountPoint: /srv/new, wipe: true }");
-    await expect(addStorageAndWait(node, text)).rejects.toBeInstanceOf(MachineDied);
+    // Only an earlier release starts to wipe a disk by its kernel name.
+    const earlier = { ...node, parse: (source: string) => node.parse(source, NOW_MS_FOR_APPLIED_DOCUMENT) };
+    await expect(addStorageAndWait(earlier, text)).rejects.toBeInstanceOf(MachineDied);
     reboot();
     await resumeDiskAddition(node);
     expect(state.operations.list()[0]?.failureReason).toContain("the disks now differ from the confirmed ones");

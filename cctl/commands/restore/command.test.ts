@@ -341,8 +341,8 @@ describe("a conflict stops the restore, also with --yes, until --prefer chooses 
     const { begun, restore } = await setUpRestore({ ...PLAN, conflicts: [{ subject: "datastore", sides }] });
     const refused = await restore(["--yes", "--prefer", "backup", "--prefer", "datastor=disk"]);
     expect([refused.err, begun()]).toEqual([expect.stringContaining("did you mean datastore?"), []]);
-    const warned = await restore(["--dry-run", "--prefer", "disk", "--prefer", "datastor=disk"]);
-    expect(warned).toMatchObject({ status: 0, err: expect.stringContaining("warning: --prefer datastor=disk") });
+    const agreeing = await restore(["--yes", "--prefer", "disk", "--prefer", "datastor=disk"]);
+    expect([agreeing.err, begun()]).toEqual([expect.stringContaining("datastor=disk matches nothing"), []]);
   });
 
   test.each(["file", "pipe"])("if the store knows a controller that joined after the backup in a %s", async (kind) => {
