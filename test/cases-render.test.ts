@@ -1,4 +1,7 @@
-/** Runs every case in testdata/cases/render.jsonl through the functions that `corium render` uses. */
+/**
+ * Runs every case in testdata/cases/render.jsonl through the functions that `corium render` uses. The cases are those of
+ * an upgraded cluster, which keeps the old defaults.
+ */
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import { parseDocument } from "../config/load.ts";
@@ -6,6 +9,7 @@ import { chooseAddressesToRecord } from "../k0s/addresses.ts";
 import { findClusterConfigViolations } from "../k0s/schema.ts";
 import { renderNodeConfig } from "../render/node-config.ts";
 import { readCaseTable } from "./support/cases.ts";
+import { migrateOldDefaults } from "../config/old-defaults.ts";
 
 interface RenderCase {
   readonly name: string;
@@ -39,7 +43,10 @@ function normalize(value: unknown, key?: string): unknown {
 
 for (const testCase of cases) {
   test(`render: ${testCase.name}`, () => {
-    const { document, findings } = parseDocument(testCase.document, { nowMs: NOW });
+    const { document, findings } = parseDocument(testCase.document, {
+      nowMs: NOW,
+      inherited: migrateOldDefaults(testCase.document),
+    });
     expect(findings.filter(({ severity }) => severity === "error")).toEqual([]);
     if (document === undefined) throw new Error("no document");
     const { hostname } = testCase;
@@ -60,3 +67,17 @@ for (const testCase of cases) {
     expect(rendered.argv.map((argv) => argv.slice(argv.indexOf("install")))).toEqual([[...testCase.argv]]);
   });
 }
+
+test("render: a new cluster gets the safe defaults as arguments", () => {
+  const { document } = parseDocument("role: single\n", { nowMs: NOW });
+  if (document === undefined) throw new Error("no document");
+  const { files, argv } = renderNodeConfig({ document, hostname: "n1", machineId: "0123", addresses: {} });
+  const config = parse(files.find(({ path }) => path === "/etc/k0s/k0s.yaml")?.content ?? "");
+  expect(findClusterConfigViolations(config)).toEqual([]);
+  expect(config.spec.api.extraArgs).toMatchObject({
+    "admission-control-config-file": "/etc/k0s/admission.corium.yaml",
+    "audit-policy-file": "/etc/k0s/audit-policy.corium.yaml",
+    "encryption-provider-config": "/var/lib/k0s/pki/corium-encryption-on.json",
+  });
+  expect(argv.flat().join(" ")).toContain("--kubelet-root-dir /var/lib/kubelet");
+});

@@ -17,6 +17,7 @@ import { formatFieldExplanation } from "../offline/explain-text.ts";
 import { getFieldChangeClass, SECRET_FIELD_PATTERNS } from "../config/schema/table.ts";
 import { findOutdatedReferencePages } from "./reference.ts";
 import { sampleProblems } from "./support/message-samples.ts";
+import { INHERITABLE_PATHS } from "../config/inherited.ts";
 
 const root = join(import.meta.dir, "..");
 const fields = listSchemaFields(documentSchema);
@@ -89,13 +90,16 @@ describe("every field of the schema", () => {
   test("with a default documents the value that the parser fills in", () => {
     const given = parseDocument(EVERY_BLOCK, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
     const minimal = parseDocument("role: controller\n", { nowMs: 0 });
-    const problems = explainAllFields().flatMap(({ pattern, default: documentedDefault }) => {
+    const problems = explainAllFields().flatMap(({ pattern, description, default: documentedDefault }) => {
       const isGiven = valueAt(given.raw, pattern) !== undefined;
       const filled = valueAt(isGiven ? minimal.document : given.document, pattern);
       // Skip the role, which was given, and the datastore, which depends on it. A block without a default is covered by
       // its fields.
       if (["role", "storage.type"].includes(pattern) || isBlock(pattern) || (isGiven && filled === undefined))
         return [];
+      // These defaults depend on the cluster, so their descriptions state them.
+      if (INHERITABLE_PATHS.some((path) => path === pattern))
+        return description.includes(`Default: ${String(filled ?? true)}`) ? [] : [`${pattern}: ${description}`];
       return JSON.stringify(filled) === JSON.stringify(documentedDefault)
         ? []
         : [`${pattern}: ${JSON.stringify(documentedDefault)}, but ${JSON.stringify(filled)}`];

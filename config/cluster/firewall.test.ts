@@ -99,6 +99,10 @@ test("the default firewall stays on when the file gains a machine with a leased 
   expect(listFirewalled("", [C1, LEASED], { currentDocument })).toEqual(["c1", "w1"]);
 });
 
+test("a running cluster gets no firewall when its file loses the machine with a leased address", () => {
+  expect(listFirewalled("", [C1], { currentDocument: "role: controller" })).toEqual([]);
+});
+
 test("a cluster that has inherited no firewall gets none", () => {
   expect(listFirewalled("", [C1, FIXED], { inherited: { firewall: { enabled: false } } })).toEqual([]);
 });

@@ -20,7 +20,10 @@ export const hasFirewall = ({ fields }: { readonly fields: MapTree | undefined }
 /** Returns true if the file tells from where all machines connect, so that a firewall cannot cut one off. */
 export function areMembersKnown({ mesh, machines }: ClusterFile): boolean {
   const controllers = machines.filter(isControllerMachine);
-  if (machines.length === 1 || controllers[0] === undefined) return true;
+  if (controllers[0] === undefined) return false;
+  // A forwarded port hides the address that the next machine's firewall would need.
+  const ip = parseIp(getMachineEndpoint(controllers[0])?.host ?? "");
+  if (machines.length === 1 && (ip === undefined || !isLoopback(ip))) return true;
   const { cluster, ha, k0s } = controllers[0].settings;
   const sources = machines.map((machine) => listMachineSourceAddresses(machine, getMachineEndpoint(machine)?.host));
   // Any other endpoint of several controllers is a load balancer, which connects from addresses of its own.

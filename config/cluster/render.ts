@@ -23,7 +23,7 @@ import { getMachineEndpoint, isControllerMachine } from "./model.ts";
 import type { ClusterFile, ClusterMachine, ClusterMesh, MachineEntry } from "./model.ts";
 import { getTree, getTreeValue, type MapTree, readTree, toTree, type Tree } from "./tree.ts";
 import { formatWrittenDocument, writeTree } from "./write.ts";
-import type { InheritedSettings } from "../inherited.ts";
+import type { InheritablePath, InheritedSettings } from "../inherited.ts";
 import { withoutDefaultWorkerBackup } from "./worker-backup.ts";
 
 export { JOIN_TOKEN_SECRET, VRRP_SECRET } from "./generate.ts";
@@ -95,20 +95,19 @@ export function renderMachineDocuments(
   // If any node has a document, the cluster exists, and no new machine may create a second one.
   const isNewCluster = [...current.values()].every((document) => document === undefined);
   const founder = facts.founder ?? (isNewCluster ? chooseDefaultFounder(machines) : undefined);
-  // A firewall that runs already stays on when the file gains a machine without a fixed address.
-  const runsDefaultFirewall = machines.some(
-    ({ name, fields }) => getTree(fields, "firewall") === undefined && hasFirewall({ fields: current.get(name) }),
-  );
-  const isFirewallDefault = runsDefaultFirewall || areMembersKnown(cluster);
-  const inheriting = new Set(
-    [...facts.machines].flatMap(([name, { inherited }]) => (inherited?.["firewall"] === undefined ? [] : name)),
-  );
+  // A running cluster keeps its choice, because the file may not list all of its members.
+  const isFirewallDefault = isNewCluster
+    ? areMembersKnown(cluster)
+    : machines.some(
+        ({ name, fields }) => !fields.entries.has("firewall") && hasFirewall({ fields: current.get(name) }),
+      );
+  const inherited = new Map([...facts.machines].map(([name, each]) => [name, each.inherited ?? {}]));
+  const inherits = (path: InheritablePath) => (machine: MachineEntry) =>
+    inherited.get(machine.name)?.[path] !== undefined;
   const withDefaults = (machine: ClusterMachine): ClusterMachine =>
-    isFirewallDefault && !inheriting.has(machine.name) ? withDefaultFirewall(machine) : machine;
-  const inheritsNoCopies = ({ name }: MachineEntry): boolean =>
-    facts.machines.get(name)?.inherited?.["backup.volumes"] !== undefined;
+    isFirewallDefault && !inherits("firewall")(machine) ? withDefaultFirewall(machine) : machine;
   const withInheritedBackup = (machine: ClusterMachine): ClusterMachine =>
-    [machine, ...controllers].some(inheritsNoCopies) ? withoutDefaultWorkerBackup(machine) : machine;
+    [machine, ...controllers].some(inherits("backup.volumes")) ? withoutDefaultWorkerBackup(machine) : machine;
   const members = machines.map(withDefaults).some(hasFirewall) ? byName : [];
   const sources = new Map(members.map((machine) => [machine, listMachineSourceAddresses(machine, hostOf(machine))]));
   const memberAddresses = [...sources.values()].flat();

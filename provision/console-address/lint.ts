@@ -67,6 +67,8 @@ export function listLeaseWarnings(document: Document | undefined, address: strin
   return [
     ...(excludesLease(listen) ? [`api.listen excludes ${address}; ${otherWay}`] : []),
     ...(excludesLease(allowFrom) ? [`api.allowFrom may exclude the new network; if cctl is refused, ${otherWay}`] : []),
-    ...(document?.firewall === undefined ? [] : ["if the firewall blocks cctl, press f on the status screen"]),
+    ...(document?.firewall === undefined || document.firewall.operators.includes("0.0.0.0/0")
+      ? []
+      : ["if the firewall blocks cctl, press f on the status screen"]),
   ];
 }

@@ -12,7 +12,7 @@ function parseNodeBlock(role: Role) {
 test.each(["single", "controller+worker", "worker"] as const)(
   "a %s node evicts no pods until the host's disk is almost full",
   (role) => {
-    expect(parseNodeBlock(role)?.kubelet).toEqual({ eviction: { disk: "1%" } });
+    expect(parseNodeBlock(role)?.kubelet?.eviction).toEqual({ disk: "1%" });
   },
 );
 

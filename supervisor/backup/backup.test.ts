@@ -61,7 +61,7 @@ describe("a scheduled backup", () => {
   ])(
     "with encrypted Secrets (%p) has format %d, of which older releases accept only 1",
     async (isEncrypted, format) => {
-      const node = createNode();
+      const node = createNode(undefined, "single\nkubernetes: {encryptSecrets: false}");
       if (isEncrypted) node.host.put("/var/lib/k0s/pki/corium-encryption-used", "");
       await runNextDay(node);
       const { manifest } = await openFirstBackup(node);

@@ -15,9 +15,9 @@ import { createSecretEncryptionWatcher } from "./secret-encryption-watch.ts";
 
 afterEach(cleanUpApplyTestNodes);
 
-const OFF = "role: controller\n";
-const ON = `${OFF}kubernetes: { encryptSecrets: true }\n`;
-const OWN_FILE = `${OFF}k0s: { patch: { spec: { api: { extraArgs: { encryption-provider-config: /own } } } } }\n`;
+const ON = "role: controller\n";
+const OFF = `${ON}kubernetes: { encryptSecrets: false }\n`;
+const OWN_FILE = `${ON}k0s: { patch: { spec: { api: { extraArgs: { encryption-provider-config: /own } } } } }\n`;
 
 async function addController(store: FakeSecretStore, text: string, { name = "n1", key = "shared", config = "" } = {}) {
   const { fake: host, dependencies } = createApplyTestNode(text);

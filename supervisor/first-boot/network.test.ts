@@ -67,7 +67,7 @@ test("rolls back and reports a wrong gateway, then continues with a corrected do
 });
 
 test("only warns about an unresponsive gateway if there is no DHCP lease to roll back to", async () => {
-  const { of: node, network, outcome } = createSite(bonded("192.0.2.99"));
+  const { of: node, network, outcome } = createSite(`${bonded("192.0.2.99")}\nkubernetes: {encryptSecrets: false}`);
   network.lease = undefined;
   expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
   expect([outcome(), readFakeBootstrapStatus(node)?.warnings]).toEqual([

@@ -353,7 +353,7 @@ describe("drifted", () => {
     expect(await unit({ loadState: "masked" })).toEqual(["k0scontroller.service is masked"]);
     const node = createNode(PLAIN);
     const exec = (flags: string) =>
-      `[Service]\nExecStart=/usr/bin/k0s controller --disable-components=update-prober ${flags}\n`;
+      `[Service]\nExecStart=/usr/bin/k0s controller --disable-components=update-prober --kubelet-root-dir=/var/lib/kubelet ${flags}\n`;
     node.host.put("/etc/systemd/system/k0scontroller.service", exec("--config=/etc/k0s/k0s.yaml --single=true"));
     expect(await node.look()).toEqual([]);
     node.host.put("/etc/systemd/system/k0scontroller.service", exec("--config=/root/other.yaml --single=true"));

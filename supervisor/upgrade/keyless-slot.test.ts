@@ -4,6 +4,7 @@ import { ok } from "../../lib/core/result.ts";
 import { LOCAL_UPGRADE_REQUEST, NEW_RELEASE, sampleRelease, TwoSlotMachine } from "../../test/support/two-slots.ts";
 import { createKeylessSlot } from "./keyless-slot.ts";
 import { readStoredSlotReleases, writeSlotReleases } from "./records.ts";
+import { migrateOldDefaults } from "../../config/old-defaults.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -19,6 +20,7 @@ function createNode(renderVersion: number): TwoSlotMachine {
   if (releases?.slots.A === undefined) throw new Error("the node has no previous release");
   const slots = { ...releases.slots, A: { ...releases.slots.A, renderVersion } };
   writeSlotReleases(machine.state, { ...releases, slots });
+  machine.state.baseline.inherit(migrateOldDefaults(machine.state.baseline.get()?.document.text ?? ""));
   return machine;
 }
 

@@ -20,7 +20,6 @@ export interface ClusterFile {
   readonly hasVip: boolean;
   /** True if the controllers keep /var/lib/k0s on a RAID array. */
   readonly hasDataDisks?: boolean;
-  encryptsSecrets?: boolean;
   entries: Entry[];
   endpoint: string;
   /** The version of the file's add-on, if it has one. */
@@ -83,7 +82,6 @@ export function writeClusterFile({ operator }: Site, file: ClusterFile): void {
       ...backup,
       ...(file.hasDataDisks === true && { raid }),
       ...(file.hasVip && { ha }),
-      ...(file.encryptsSecrets === true && { kubernetes: { encryptSecrets: true } }),
       ...(file.addonVersion && { addons }),
     },
     workers: { node },

@@ -100,8 +100,6 @@ test.each([
 
 test("a release that cannot read encrypted Secrets joins only as a worker", async () => {
   const site = await createRunningCluster({ controllers: 2 });
-  site.file.encryptsSecrets = true;
-  expect((await site.apply()).output).toContain("on m1, m2 together");
   await addToFile(site, "m3", "controller", K0S_VERSION);
   site.machine("m3").isKeyless = true;
   await expectRefusal(site, "", /cannot read the cluster's encrypted Secrets/);

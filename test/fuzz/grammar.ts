@@ -276,6 +276,7 @@ function identity(generator: GeneratorState, role: string | undefined): PlainMap
     })),
     ...seldom(generator, "access", () => ({ ssh: [`ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${"A".repeat(43)} ann`] })),
     ...seldom(generator, "firewall", () => ({
+      ...maybe(generator, "enabled", () => true),
       operators: ["198.51.100.0/24", "2001:db8::7"],
       members: ["192.0.2.0/24"],
       allow: [{ port: 443 }, { port: "8000-8099", protocol: "udp", from: ["members", "203.0.113.7"] }],

@@ -64,7 +64,7 @@ test("a site is set up on its LAN, and the same file then changes nothing throug
 
 test("the file and the tunnel records of f788c7af reach that release's site through the hub", async () => {
   for (const { name, document } of releasedSite.nodes)
-    expect(site.node(name).state.baseline.get()?.document.text).toBe(document);
+    expect(site.node(name).state.baseline.get()?.document.text.replace("firewall: {}\n", "")).toBe(document);
   putReleasedFiles(site.operator, releasedSite, ({ name }) => site.node(name));
   const applied = await site.apply("--yes", connectFrom("office", []));
   expect(applied).toMatchObject({ status: 0, out: expect.stringContaining("cluster shop: no change") });

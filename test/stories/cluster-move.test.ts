@@ -14,6 +14,7 @@ import { treatOperatorAsRemote } from "./remote-operator.ts";
 setDefaultTimeout(180_000);
 
 const FIREWALL = "all: { cluster: { name: shop, endpoint: 10.0.0.50 }, firewall: { operators: [10.0.0.0/24] } }";
+const NO_FIREWALL = "all: { cluster: { name: shop, endpoint: 10.0.0.50 }, firewall: { enabled: false } }";
 const VIP = "controllers: { ha: { enabled: true, virtualIP: 10.0.0.50/24 } }";
 const NUMBERS: Readonly<Record<string, number>> = { c1: 11, c2: 12, c3: 13, w1: 21 };
 const NEW = "10.0.0.33";
@@ -134,7 +135,7 @@ describe("a machine that gets a new static address", () => {
   });
 
   test("reboots a worker afterward, also if the operator declined that at first", async () => {
-    await create(["c1", "w1"], "w1", "");
+    await create(["c1", "w1"], "w1", NO_FIREWALL);
     expect((await site.apply("--move w1", { answers: ["y", "n"] })).status).not.toBe(0);
     expect([recorded("w1"), site.log.splice(0)]).toEqual([NEW, ["change w1"]]);
     await expectSuccess(site.followHint(await refuse()));
@@ -151,7 +152,7 @@ describe("a machine that gets a new static address", () => {
   });
 
   test("confirms a move that an interrupted run left unconfirmed", async () => {
-    await create(["c1", "c2", "c3"], "c3", VIP);
+    await create(["c1", "c2", "c3"], "c3", `${NO_FIREWALL}\n${VIP}`);
     const { apply } = site.node("c3").services;
     const resume = apply.resume.bind(apply);
     apply.resume = async () => ({ kind: "refused", status: 503, body: { error: "lost", reason: "interrupted" } });

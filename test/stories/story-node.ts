@@ -98,7 +98,7 @@ export async function startStoryNode(
     nowMs: Date.now(),
     files: {
       "/etc/machine-id": `${machineId}\n`,
-      "/etc/os-release": 'PRETTY_NAME="Corium 0.1.0"\n',
+      "/etc/os-release": `PRETTY_NAME="Corium ${version}"\n`,
       "/proc/self/mountinfo": "",
       "/proc/sys/kernel/osrelease": "6.12.48\n",
       "/proc/sys/kernel/hostname": "corium\n",

@@ -13,7 +13,7 @@ import { explainField, explainAllFields } from "../../config/explain.ts";
  * accurate enough for formatted code.
  */
 export function extractStringLiterals(code: string): readonly string[] {
-  const bare = code.replace(/\/\*[\s\S]*?\*\//g, "").replace(/(^|\s)\/\/ .*$/gm, "$1");
+  const bare = code.replace(/(?<=^|\s)\/\*[\s\S]*?\*\//g, "").replace(/(^|\s)\/\/ .*$/gm, "$1");
   const found = bare.match(/"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|`(?:[^`\\]|\\[\s\S])*`/g) ?? [];
   return found.map((text) =>
     text

@@ -38,6 +38,7 @@ export const SAMPLE_BACKUP_FACTS: BackupMetadata = {
   role: "single",
   cluster: { name: "shop", id: "c".repeat(64) },
   datastore: "sqlite",
+  inherited: {},
   addresses: { apiAddress: "192.0.2.11" },
   controllers: [{ name: "n1", address: "192.0.2.11", isSelf: true }],
   nodes: ["n1"],

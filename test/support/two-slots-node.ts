@@ -14,6 +14,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 import { fakeK0s, k0sError } from "./fake-k0s.ts";
 import { recordBaseline } from "./in-service.ts";
+import type { InheritedSettings } from "../../config/inherited.ts";
 
 const ADDRESS = "192.0.2.10";
 
@@ -29,8 +30,10 @@ export const TWO_SLOT_DOCUMENTS = {
 };
 
 const parsed = new Map<string, ParsedDocument>();
-export const parseDocumentCached = (text: string): ParsedDocument =>
-  parsed.getOrInsertComputed(text, () => parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }));
+export const parseDocumentCached = (text: string, inherited: InheritedSettings = {}): ParsedDocument =>
+  parsed.getOrInsertComputed(JSON.stringify(inherited) + text, () =>
+    parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited }),
+  );
 
 /**
  * Installs the files and baseline of the older release, which rendered every k0s file differently and had no timers.

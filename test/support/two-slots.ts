@@ -228,7 +228,7 @@ export class TwoSlotMachine {
       host,
       state,
       paths,
-      parse: parseDocumentCached,
+      parse: (text) => parseDocumentCached(text, this.state.baseline.inherited()),
       boot,
       version,
       ...renderer,

@@ -251,11 +251,11 @@ describe("a joining machine", () => {
 
   async function createJoiner(files: DiskFiles, role = "controller", restoredAtMs?: number) {
     const machine = await createSurvivor(files);
-    machine.host.setHttp(fakeCluster(ca).http);
+    machine.host.setHttp(Object.assign(fakeCluster(ca), { storedSecrets: "encrypted" }).http);
     const [user, port] = role === "worker" ? ["kubelet-bootstrap", 6443] : ["controller-bootstrap", 9443];
     const plain = new Secret("token", createFakeJoinToken(user, ca.certificate, `https://192.0.2.10:${port}`));
     const token = addClusterSettingsToToken(plain, {
-      kubeletDirectory: "/var/lib/k0s/kubelet",
+      kubeletDirectory: "/var/lib/kubelet",
       inherited: {},
       revoked: [],
       restoredAtMs,

@@ -20,11 +20,11 @@ test("reports a different CNI as an error, even if k0s.patch sets it", () => {
 });
 
 test("reports a different kubelet directory as an error", () => {
-  const standard = documentWith({ cluster: { kubeletDirectory: "/var/lib/kubelet" } });
+  const own = documentWith({ cluster: { kubeletDirectory: "/var/lib/k0s/kubelet" } });
   const error = { severity: "error", path: "cluster.kubeletDirectory" };
-  expect(lintRestoreFixedSettings(standard, documentWith({}))).toMatchObject([error]);
-  expect(lintRestoreFixedSettings(documentWith({}), standard)).toMatchObject([error]);
-  expect(lintRestoreFixedSettings(standard, standard)).toEqual([]);
+  expect(lintRestoreFixedSettings(own, documentWith({}))).toMatchObject([error]);
+  expect(lintRestoreFixedSettings(documentWith({}), own)).toMatchObject([error]);
+  expect(lintRestoreFixedSettings(own, own)).toEqual([]);
 });
 
 const patchNetwork = (network: object) => ({ k0s: { patch: { spec: { network } } } });

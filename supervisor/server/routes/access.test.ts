@@ -160,9 +160,10 @@ describe("POST /v1/join-token", () => {
       const response = await api.call("POST", "/v1/join-token", { json: { role } });
       expect(response.json).toMatchObject({ id: "ab12cd", role, server: `https://192.0.2.100:${port}` });
       const token = gunzipSync(Buffer.from(String(response.json["token"]), "base64")).toString();
-      // Only the server address differs.
+      // Only the server address differs, apart from the cluster's settings.
       const shared = own.replace("192.0.2.11", "192.0.2.100");
-      expect(parse(token)).toEqual(parse(shared));
+      const extension = expect.objectContaining({ inherited: {} });
+      expect(parse(token)).toEqual({ ...parse(shared), extensions: [{ name: "corium", extension }] });
     }
   });
 
