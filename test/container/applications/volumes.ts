@@ -123,7 +123,7 @@ export async function expectResetKeepsData(site: LifeSite): Promise<void> {
   const [name, { operator }] = [holderName(site), site.lab];
   const reset = ["reset", name, "--destroy-cluster", "--keep-claim"];
   const plan = await runCctlOrThrow(operator, [...reset, "--dry-run"]);
-  const [, directory] = /kept:[^]*volume claim default\/notes, in (\S+)/.exec(plan) ?? [];
+  const [, directory] = /kept:[^]*volume claim default\/notes, in ([^\s;]+)/.exec(plan) ?? [];
   expect(directory).toEndWith("_default_notes");
   await runCctlOrThrow(operator, [...reset, "--confirm", name]);
   await eventually(`${name} to reboot`, async () => (await operator.status(name))?.bootstrapped === false);
