@@ -36,7 +36,8 @@ afterEach(async () => {
 const documentOf = (name: string, { address }: ContractMachine, token?: string): string =>
   JSON.stringify({
     role: "controller",
-    cluster: { name: "shop" },
+    // A token from k0s itself stands for this directory.
+    cluster: { name: "shop", kubeletDirectory: "/var/lib/k0s/kubelet" },
     node: { name },
     ...(token === undefined ? {} : { join: { token } }),
     k0s: {
