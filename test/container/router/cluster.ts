@@ -32,6 +32,8 @@ const MOVE = ["--move", "all"];
 export async function expectClusterForms(site: LifeSite): Promise<void> {
   site.file.machines = [...SITE_CONTROLLERS, ...SITE_WORKERS.slice(0, 1)];
   site.file.blocks = await readGeneratedBlocks(site);
+  // The worker has no fixed address, so the firewall is not on by default.
+  site.file.blocks.all = { ...site.file.blocks.all, firewall: {} };
   addApplication(site);
   await site.bootAndClaim(site.file.machines);
   site.edit("w1", { mac: site.node("w1").mac });
