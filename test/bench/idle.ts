@@ -112,7 +112,7 @@ async function singleMember({ operator }: ContainerLab, repository: string): Pro
     volumes: { path: "/var/backups/volumes" },
   };
   const fields = `${renderAddons(repository, ["shop"])}volumes: {}\nbackup: ${JSON.stringify(backup)}\n`;
-  return { name: "single", number: 21, role: "single", fields: `${fields}kubernetes: { audit: true }\n` };
+  return { name: "single", number: 21, role: "single", fields };
 }
 
 /** A node that has made a backup may hold more memory than a new one, and has more to report. */

@@ -46,7 +46,8 @@ async function setWebChart({ lab, file }: LifeSite, version: string, image: stri
   const deployment = { apiVersion: "apps/v1", kind: "Deployment", metadata: { name: "web" }, spec };
   const { addon, bytes } = await packTestChart("web", JSON.stringify(deployment, undefined, 1), version);
   writeFileSync(join(lab.operator.directory, addon.chart), bytes);
-  file.blocks.controllers = { ha: undefined, addons: [{ ...addon, namespace: "default", timeout }] };
+  const kubernetes = { podSecurity: { exemptNamespaces: ["default"] } };
+  file.blocks.controllers = { ha: undefined, kubernetes, addons: [{ ...addon, namespace: "default", timeout }] };
 }
 
 /** Expects that the good image runs, and that Helm has made this many installations, upgrades and rollbacks. */

@@ -47,7 +47,12 @@ async function setChart({ lab, file }: LifeSite, release: Release): Promise<void
   const { addon, bytes } = await packTestChart("shop", template, version);
   writeFileSync(join(lab.operator.directory, addon.chart), bytes);
   const values = { password: PASSWORD };
-  file.blocks.controllers = { ha: undefined, addons: [{ ...addon, namespace: "default", timeout, values }] };
+  const kubernetes = { podSecurity: { exemptNamespaces: ["default"] } };
+  file.blocks.controllers = {
+    ha: undefined,
+    kubernetes,
+    addons: [{ ...addon, namespace: "default", timeout, values }],
+  };
 }
 
 async function startApply(site: LifeSite, release: Release) {

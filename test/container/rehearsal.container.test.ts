@@ -109,7 +109,7 @@ describeRealLifeNeeding(["S3 server"])("a rehearsal beside the original", (step)
     const manifests = [{ name: "shop", files: [{ name: "shop.yaml", content: MANIFEST }] }];
     site.file.blocks = {
       all: { cluster: { name: "demo", endpoint: ORIGINAL }, volumes: {}, backup },
-      controllers: { ha: undefined, manifests },
+      controllers: { ha: undefined, kubernetes: { podSecurity: { exemptNamespaces: ["default"] } }, manifests },
     };
     await site.apply();
     await waitForCalls(site, "c1");

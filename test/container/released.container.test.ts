@@ -213,7 +213,8 @@ if (!isEarly)
     async () => {
       const machines: readonly SiteMachine[] = [{ name: "s1", number: 11, role: "single" }];
       const bucket = await startBucket();
-      const old = createLifeSite(createSite(await createContainerTestLab({ nodeRoot: releasedRoot })));
+      cctl.install(releasedCctl);
+      const old = createLifeSite(createSite(await createContainerTestLab({ nodeRoot: releasedRoot, cctl: cctl.path })));
       const site = createLifeSite(createSite(await createContainerTestLab()));
       try {
         const backup = await prepareBackupBlock(old.lab.operator, bucket.httpPort, { directories: ["/srv/shop"] });

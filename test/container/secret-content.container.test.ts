@@ -111,7 +111,7 @@ describeRealLife("secret manifests and values", (step) => {
     await runCctlOrThrow(operator, ["backup", "s1", "-f", "s1.tar.age"]);
     await site.lab.destroy(site.node("s1"));
     await site.bootAndClaim(site.file.machines);
-    await runCctlOrThrow(operator, ["restore", "s1", "s1.tar.age", "--yes"]);
+    await runCctlOrThrow(operator, ["restore", "s1", "s1.tar.age", "--powered-off", "s1", "--yes"]);
     const written = await site.node("s1").shell.must("cat /etc/k0s/k0s.yaml /var/lib/k0s/manifests/site/tls.yaml");
     expect(written).toContain(`${WORD}-v3`);
     expect(written).toContain(`${WORD}-m3`);

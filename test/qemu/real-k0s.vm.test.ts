@@ -41,12 +41,13 @@ async function waitUntilShopWrites() {
   return before.length;
 }
 
-const readPod = async (name: string) => JSON.parse(await site.kubectl(["get", "pod", name, "-o", "json"]));
-
+/** Runs the pod in kube-system, where Pod Security allows a hostPath. */
 async function runToCompletion(name: string, contents: PodContents) {
-  await create(renderPod(name, "worker", contents));
-  await eventually(`${name} to end`, async () => ["Succeeded", "Failed"].includes((await readPod(name)).status.phase));
-  return eventually(`the log of ${name}`, () => site.kubectl(["logs", name]));
+  const kubectl = (args: readonly string[], stdin?: string) => site.kubectl([...args, "-n", "kube-system"], stdin);
+  const readPhase = async () => JSON.parse(await kubectl(["get", "pod", name, "-o", "json"])).status.phase;
+  await kubectl(["create", "-f", "-"], renderPod(name, "worker", contents));
+  await eventually(`${name} to end`, async () => ["Succeeded", "Failed"].includes(await readPhase()));
+  return eventually(`the log of ${name}`, () => kubectl(["logs", name]));
 }
 
 testSite("pods on both nodes reach each other through DNS and Services, over the mesh", async () => {

@@ -230,7 +230,7 @@ test(
     expect(await ping(`${far.network}.14`)).toBe("through");
     await operator.must(["restart", "n12", "corium-firewall", "--yes"], SLOW_MS);
     expect(await ping(`${far.network}.14`)).toBe("closed");
-    expect((await readFullStatus("n12")).firewall).toEqual({ enabled: false, state: "loaded" });
+    expect((await readFullStatus("n12")).firewall).toEqual({ enabled: true, state: "loaded" });
     await runOn(14, `ip rule del ${rule} && ip route del ${route}`);
   },
   LONG_MS,

@@ -16,6 +16,7 @@ import { fingerprintOfPem } from "../../../lib/pki/fingerprint.ts";
 import { issueClientCertificate, createOperatorCa } from "../../../lib/pki/issue.ts";
 import { createLegacyServerCertificate } from "../../support/mint-server.ts";
 import type { CertificateAndKey } from "../../../lib/pki/model.ts";
+import { FIREWALL_LOADED_FILE } from "../../../render/firewall/model.ts";
 import { beginOperation } from "../../../state/runner.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
 import { writeBootstrappedState } from "../../support/daemon.ts";
@@ -43,7 +44,9 @@ $order /var/journal.json | sed -n "/$from/,\$p" | head -n "$count"`,
   ip: `case "$*" in *addr*) echo '${JSON.stringify([NETWORK_INTERFACE])}' ;; *) echo [] ;; esac`,
   findmnt: `echo '{"filesystems":[]}'`,
   lsblk: `echo '{"blockdevices":[]}'`,
-  ...Object.fromEntries(["mdadm", "wg", "udevadm", "blkid", "timedatectl", "dmidecode"].map((name) => [name, ""])),
+  ...Object.fromEntries(
+    ["mdadm", "wg", "udevadm", "blkid", "timedatectl", "dmidecode", "nft"].map((name) => [name, ""]),
+  ),
 };
 
 function put(path: string, content: string, mode = 0o600): void {
@@ -114,6 +117,8 @@ function writeGeneratedFiles(): Record<string, string> {
   if (document === undefined) throw new Error(JSON.stringify(findings));
   const files = [...renderExpectedFilesAndUnits({ document, node: FACTS, owned: [] }).files.values()];
   for (const { path, content } of files) put(path, content);
+  // The fake nft lists an empty table, so the firewall counts as unchanged.
+  put(FIREWALL_LOADED_FILE, "");
   const command = [K0S_BINARY, ...(k0sInstallArgv(document, {}) ?? []).slice(1)];
   put(k0sUnitFilePath("k0scontroller"), `[Service]\nExecStart=${command.join(" ")}\n`);
   return Object.fromEntries(files.map(({ path, content }) => [path, sha256Of(content)]));

@@ -89,7 +89,7 @@ async function expectPasswordHidden(site: LifeSite): Promise<void> {
 
 async function expectChartFileRestored(site: LifeSite): Promise<void> {
   const { operator } = site.lab;
-  await runCctlOrThrow(operator, ["backup", "s1", "--file", "backup.age", "--powered-off", "s1", "--yes"]);
+  await runCctlOrThrow(operator, ["backup", "s1", "--file", "backup.age", "--yes"]);
   await site.lab.destroy(site.node("s1"));
   await operator.must(["forget", "s1", "--yes"]);
   await site.bootAndClaim([MACHINE]);

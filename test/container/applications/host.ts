@@ -2,17 +2,20 @@
 import { expect } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { STANDARD_KUBELET_DIRECTORY } from "../../../config/kubernetes/kubelet-directory.ts";
+import { K0S_KUBELET_DIRECTORY } from "../../../config/kubernetes/kubelet-directory.ts";
 import { FIRST_BOOT_TIMEOUT_MS, getContainerNodeFields } from "../../../sandbox/container/cluster.ts";
+import { formatTestNetworkIp } from "../../../sandbox/container/network.ts";
 import { runCctlOrThrow, startCctl } from "../cluster-file/run.ts";
 import { type LifeSite, startPodWithVolume } from "../cluster-life/site.ts";
 import { eventually } from "../harness/eventually.ts";
 
-const CLUSTER = { name: "demo", kubeletDirectory: STANDARD_KUBELET_DIRECTORY };
+const CLUSTER = { name: "demo" };
 
 export async function expectStandardDirectoryClusterForms(site: LifeSite): Promise<void> {
   site.file.machines = [{ name: "c1", number: 11, role: "controller+worker" }];
-  site.file.blocks = { ...site.file.blocks, all: { cluster: CLUSTER } };
+  // The worker joins by hand, so cctl does not add it to the members.
+  const firewall = { members: [formatTestNetworkIp(21)] };
+  site.file.blocks = { ...site.file.blocks, all: { cluster: CLUSTER, firewall } };
   await site.bootAndClaim([...site.file.machines, { name: "w1", number: 21, role: "worker" }]);
   expect(await site.apply()).toContain("in service, healthy, and match");
 }
@@ -28,7 +31,7 @@ export async function expectOnlyAgreeingWorkerJoins(site: LifeSite): Promise<voi
     );
     return startCctl(operator, ["apply", "w1", "--file", "w1.yaml", "--yes"]).finished;
   };
-  await apply({ name: CLUSTER.name });
+  await apply({ ...CLUSTER, kubeletDirectory: K0S_KUBELET_DIRECTORY });
   await eventually("the first boot to fail", async () =>
     (await operator.status("w1"))?.health.checks.some(({ name, ok }) => name === "bootstrap" && !ok),
   );

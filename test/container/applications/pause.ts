@@ -44,13 +44,16 @@ export async function expectShortLivedWriterFailsPause(site: LifeSite): Promise<
     containers,
     volumes: [{ name: "data", hostPath: { path } }],
   };
+  // Pod Security allows a hostPath only in this namespace.
+  const kubectl = (args: readonly string[], stdin?: string) =>
+    getController(site).kubectl([...args, "-n", "kube-system"], stdin);
   const pause = await holdPause(node, path);
-  await getController(site).kubectl(
+  await kubectl(
     ["apply", "-f", "-"],
     JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "job" }, spec }),
   );
-  await getController(site).kubectl(["wait", "pod/job", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=2m"]);
-  expect(await pause.finish()).toContain("container default/job/job started");
+  await kubectl(["wait", "pod/job", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=2m"]);
+  expect(await pause.finish()).toContain("container kube-system/job/job started");
   expect(await listPausedContainers(node)).toEqual([]);
-  await getController(site).kubectl(["delete", "pod/job"]);
+  await kubectl(["delete", "pod/job"]);
 }

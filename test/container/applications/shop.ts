@@ -55,9 +55,10 @@ async function openShop(
   const { images, addons, backup } = depot;
   const manifests = [{ name: "shop", files: [{ name: "shop.yaml", content: renderShopManifest(placement.shop) }] }];
   const { endpoint } = placement;
+  const kubernetes = { podSecurity: { exemptNamespaces: ["traefik"] } };
   site.file.blocks = {
-    all: { cluster: { name: "demo", endpoint, kubeletDirectory: "/var/lib/kubelet" }, volumes: {}, images, backup },
-    controllers: { ...(endpoint === undefined && { ha: undefined }), addons, manifests },
+    all: { cluster: { name: "demo", endpoint }, volumes: {}, images, backup },
+    controllers: { ...(endpoint === undefined && { ha: undefined }), kubernetes, addons, manifests },
   };
   expect(await site.apply()).toContain("in service, healthy, and match");
   await waitForRowAfter(site, 0);

@@ -17,7 +17,7 @@ import { testSeed } from "../../support/seed.ts";
 import { eventually } from "../harness/eventually.ts";
 import { expectApplyChangesNothing, expectNothingPending, expectOneCluster, snapshotNodes } from "./checks.ts";
 import { runCctlOrThrow, startCctl } from "./run.ts";
-import { CLUSTER_APPLY, type Site, SITE_CONTROLLERS, SITE_MACHINES, type SiteMachine } from "./site.ts";
+import { CLUSTER_APPLY, type Site, SITE_CONTROLLERS, SITE_MACHINES, type SiteMachine, SUBNET_MEMBERS } from "./site.ts";
 
 const MAX_DELAY_MS = 250;
 const random = createSeededFloatGenerator(testSeed());
@@ -104,10 +104,12 @@ export async function expectKilledBringUpFinishes(site: Site): Promise<void> {
 }
 
 export async function expectWorkerAdded(site: Site): Promise<void> {
+  site.writeFile(SITE_MACHINES, SUBNET_MEMBERS);
+  await runCctlOrThrow(site.lab.operator, [...CLUSTER_APPLY, "--yes"]);
   const names = [...site.nodes.keys()];
   const before = await snapshotNodes(site);
   await site.bootAndClaim([ADDED_WORKER]);
-  site.writeFile(GROWN_MACHINES);
+  site.writeFile(GROWN_MACHINES, SUBNET_MEMBERS);
   await applyDespiteKills(site, NEW_WORKER);
   await expectNothingPending(site, GROWN_MACHINES);
   await expectOneCluster(site, GROWN_MACHINES);
@@ -119,7 +121,10 @@ export async function expectAddonAdded(site: Site): Promise<void> {
   const before = await snapshotNodes(site, workers);
   const charts = await startChartRepository();
   try {
-    site.writeFile(GROWN_MACHINES, { controllers: parse(renderHelloAddonYaml(charts.url)) as object });
+    site.writeFile(GROWN_MACHINES, {
+      ...SUBNET_MEMBERS,
+      controllers: parse(renderHelloAddonYaml(charts.url)) as object,
+    });
     await applyDespiteKills(site, NEW_ADDON);
     await expectNothingPending(site, GROWN_MACHINES);
     const argv = ["get", "charts", "-n", "kube-system", "-o", "jsonpath={.items[*].status.version}"];

@@ -9,7 +9,15 @@ import { until } from "../../../sandbox/until.ts";
 import { eventually } from "../harness/eventually.ts";
 import { expectApplyChangesNothing, expectNothingPending, expectOneCluster, snapshotNodes } from "./checks.ts";
 import { type PromptReply, runCctlOnTerminal, runCctlOrThrow, startCctl } from "./run.ts";
-import { CLUSTER_APPLY, CLUSTER_FILE, KUBECONFIG_FILE, type Site, SITE_MACHINES, type SiteMachine } from "./site.ts";
+import {
+  CLUSTER_APPLY,
+  CLUSTER_FILE,
+  KUBECONFIG_FILE,
+  type Site,
+  SITE_MACHINES,
+  type SiteMachine,
+  SUBNET_MEMBERS,
+} from "./site.ts";
 
 const AS_COLLEAGUE = ["--dir", "colleague"];
 const ADDED_CONTROLLER: SiteMachine = { name: "c4", number: 14, role: "controller" };
@@ -105,13 +113,15 @@ export async function expectColleagueSeesNoChange(site: Site): Promise<void> {
 /** The new machine is a controller, so the colleague's cctl has to recover the VRRP password from the cluster. */
 export async function expectColleagueAddsController(site: Site): Promise<void> {
   const added = ADDED_CONTROLLER;
+  site.writeFile(SITE_MACHINES, SUBNET_MEMBERS);
+  await runCctlOrThrow(site.lab.operator, [...CLUSTER_APPLY, "--yes"]);
   const before = await snapshotNodes(site);
   const names = [...site.nodes.keys()];
   const node = await site.boot(added.name, added.number);
   const [, code = "", fingerprint = ""] = await node.console.expect(CLAIM_LINE_PATTERN, FIRST_BOOT_TIMEOUT_MS);
   const { operator } = site.lab;
   await operator.must(["enroll", node.address, "--code", code, "--fingerprint", fingerprint, ...AS_COLLEAGUE]);
-  site.writeFile([...SITE_MACHINES, added]);
+  site.writeFile([...SITE_MACHINES, added], SUBNET_MEMBERS);
   await runCctlOrThrow(operator, [...CLUSTER_APPLY, "--yes", ...AS_COLLEAGUE]);
   await expectOneCluster(site, [...SITE_MACHINES, added]);
   const readPassword = ({ shell }: ContainerNode): Promise<string> => shell.must("grep authPass /etc/k0s/k0s.yaml");
@@ -125,7 +135,7 @@ export async function expectDeadWorkerReplaced(site: Site): Promise<void> {
   const machines = [...SITE_MACHINES.filter(({ name }) => name !== "w2"), ADDED_CONTROLLER, spare];
   await site.node("w2").cut();
   await site.bootAndClaim([spare]);
-  site.writeFile(machines);
+  site.writeFile(machines, SUBNET_MEMBERS);
   await operator.must(["cluster", "render", "-f", CLUSTER_FILE, "--out", "documents"]);
   const replace = ["cluster", "replace", "w2", site.node("w3").address, "-f", "documents/w3.yaml"];
   const viaC1 = ["--via", site.node("c1").address];

@@ -51,6 +51,9 @@ export interface Site {
 
 export type SharedBlocks = Partial<Record<"all" | "controllers" | "workers", object>>;
 
+/** With these members, a new machine changes no other machine's firewall, and can also join by hand. */
+export const SUBNET_MEMBERS: SharedBlocks = { all: { firewall: { members: ["10.0.2.0/24"] } } };
+
 /** The file's addresses are in the subnet that the site has when the file is written. */
 const formatSiteIp = ({ network }: ContainerLab, number: number): string =>
   `${network.getSiteSegment().prefix}.${number}`;

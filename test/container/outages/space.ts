@@ -63,10 +63,13 @@ async function expectDatastoreSurvivesFullVolume(site: LifeSite, node: Container
     containers: [{ name: "hog", image: WORKLOAD_IMAGE, command, volumeMounts: [{ name: "data", mountPath: "/data" }] }],
     volumes: [{ name: "data", hostPath: { path: VOLUME } }],
   };
-  await create(node, "Pod", "hog", { spec });
+  // Pod Security allows a pod to use the host only in this namespace.
+  await create(node, "Pod", "hog", { metadata: { name: "hog", namespace: "kube-system" }, spec });
   await waitForOutput(site, `status ${node.name}`, /space \/var: full[^]*reports DiskPressure/);
   await expectWrite(node);
-  await eventually("the pod to be deleted", () => node.kubectl(["delete", "pod", "hog", "--force"]));
+  await eventually("the pod to be deleted", () =>
+    node.kubectl(["delete", "pod", "hog", "-n", "kube-system", "--force"]),
+  );
 }
 
 async function expectRecoveryFromZeroBytes(site: LifeSite, node: ContainerNode): Promise<void> {

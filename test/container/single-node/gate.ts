@@ -12,7 +12,7 @@ import type { ContainerLab } from "../../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 import { fetchWebServerPage, NEEDS_REAL_PODS, renderWebServerManifest, WORKLOAD_IMAGE } from "../harness/workload.ts";
 
-const KUBELET_DIRECTORY = "/var/lib/k0s/kubelet/pod-resources";
+const KUBELET_DIRECTORY = "/var/lib/kubelet/pod-resources";
 const BROKEN_NETWORK = "/etc/cni/net.d/00-broken.conflist";
 
 async function runGate(node: ContainerNode, ...args: readonly (string | number)[]): Promise<unknown> {

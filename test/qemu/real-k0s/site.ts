@@ -55,7 +55,7 @@ function buildSharedFields(number: number, peer: number): object {
   const address = `${meshAddress(number)}/24`;
   return {
     api: { enabled: true },
-    cluster: { name: "demo", kubeletDirectory: "/var/lib/kubelet" },
+    cluster: { name: "demo" },
     volumes: { path: VOLUMES_PATH },
     backup: { enabled: false },
     firewall: { operators: [formatTestNetworkIp(1)], members: [CONTROLLER, WORKER].map(formatTestNetworkIp) },

@@ -5,7 +5,7 @@ import type { TestPod } from "./run-pods.main.ts";
 
 const TIMEOUT_MS = 600_000;
 const IMAGE = "example.net/pause:1";
-const KUBELET = "/var/lib/k0s/kubelet";
+const KUBELET = "/var/lib/kubelet";
 export const LAST_WRITE = "the last order";
 
 /** Replaces the simulator's containerd with one that stops with k0s, and imports an image that holds only `sleep`. */
