@@ -55,6 +55,7 @@ import { selectChartFilesToSend } from "../cli/chart-files.ts";
 import { confirmPlan, runChange } from "../shell/change.ts";
 import { diffClusterFile } from "../documents/report.ts";
 import { JOIN_KUBERNETES_FLAG, readK0sConsent, toK0sConsentHeader } from "../cli/k0s-consent.ts";
+import { refuseOldFounder } from "../actions/old-release.ts";
 
 const ownPatchFlag: FlagSpec = {
   name: "own-patch",
@@ -164,7 +165,9 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     const error = explainPruneRefusal(firstPlan.error, client.value, request.value);
     return err(explainIfTunnelsUnsupported(explainIfSecretsUnsupported(error, label), client.value));
   }
-  const { status, missingSecrets = [] } = firstPlan.value.json;
+  const { status, firstBoot, missingSecrets = [] } = firstPlan.value.json;
+  const isCurrent = firstBoot && refuseOldFounder(firstPlan.value.headers, text.value);
+  if (isCurrent?.ok === false) return isCurrent;
   if (!isDryRun && status === "unchanged") {
     const noPendingChange = await refuseIfChangePending(client.value);
     if (!noPendingChange.ok) return noPendingChange;

@@ -8,7 +8,7 @@ import type { ApplyBody, EnrollAnswer, EnrollBody } from "../../api/wire.ts";
 import { type NodeApiEndpoint, formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { responseTimeoutMs, connectTimeoutMs, errorFromResponse } from "../client/client.ts";
-import type { NodeHttpResponse } from "../../lib/client/connection.ts";
+import type { NodeHttpRequest, NodeHttpResponse } from "../../lib/client/connection.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { printResponse } from "../shell/print-response.ts";
@@ -37,6 +37,7 @@ import {
   listWipingEntries,
   sendDocumentAfterClaim,
 } from "./enroll-document.ts";
+import { refuseOldFounder } from "../actions/old-release.ts";
 
 export const enrollCommand: CctlCommand = {
   words: ["enroll"],
@@ -92,6 +93,11 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (!agreed.ok) return agreed;
   const fingerprint = await obtainVerifiedFingerprint(context, target.value, expectedFingerprint);
   if (!fingerprint.ok) return fingerprint;
+  if (text !== undefined) {
+    const health = await callPinned(context, { address, fingerprint: fingerprint.value }, HEALTH_REQUEST);
+    const isCurrent = health.ok ? refuseOldFounder(health.value.headers, text.value) : health;
+    if (!isCurrent.ok) return isCurrent;
+  }
   const response = await claimWithOrBeforeDocument(context, {
     address,
     fingerprint: fingerprint.value,
@@ -283,20 +289,30 @@ async function readClaimCode(
   return ok(answer.trim() === "" ? undefined : answer.trim());
 }
 
-/** Sends the enrollment request over a new connection that is pinned to the verified fingerprint. */
-async function postEnrollment(
+/** Sends a request over a new connection that is pinned to the verified fingerprint. */
+async function callPinned(
   context: CctlContext,
-  { address, fingerprint, headers }: Claim,
-  body: EnrollBody,
+  { address, fingerprint }: Pick<Claim, "address" | "fingerprint">,
+  request: NodeHttpRequest,
 ): Promise<Result<NodeHttpResponse, AppError>> {
   const options = { address, fingerprint, timeoutMs: connectTimeoutMs, signal: context.io.signal };
   const opened = await context.openConnection(options);
-  if (!opened.ok) return opened;
-  return opened.value.call({
+  return opened.ok ? opened.value.call(request) : opened;
+}
+
+/** An unclaimed node refuses this request, but names its release as it does in every response. */
+const HEALTH_REQUEST: NodeHttpRequest = { method: "GET", path: "/v1/health", idleTimeoutMs: responseTimeoutMs };
+
+function postEnrollment(
+  context: CctlContext,
+  claim: Claim,
+  body: EnrollBody,
+): Promise<Result<NodeHttpResponse, AppError>> {
+  return callPinned(context, claim, {
     method: "POST",
     path: "/v1/enroll",
     // A machine without a clock battery does not know the time, so cctl sends its own.
-    headers: { ...headers, "Corium-Time": new Date(context.clock.nowMs()).toISOString() },
+    headers: { ...claim.headers, "Corium-Time": new Date(context.clock.nowMs()).toISOString() },
     body: JSON.stringify(body),
     idleTimeoutMs: responseTimeoutMs,
   });

@@ -31,6 +31,7 @@ import { findManagedNodes } from "../store/managed-nodes.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import { readSeenClusters } from "../store/seen-clusters.ts";
 import { keepNodeRecipients } from "../actions/recipients.ts";
+import { refuseOldFounder } from "../actions/old-release.ts";
 
 type ChangeHandlers = {
   readonly [Name in "plan" | "apply" | "keep" | "undo"]: (
@@ -66,6 +67,8 @@ export function createUiChangeHandlers(): ChangeHandlers {
       const planned = await client.post("/v1/config?dryRun=true", body);
       if (!planned.ok) return planned;
       const answer = planned.value.json;
+      const isCurrent = answer.firstBoot && refuseOldFounder(planned.value.headers, body.document);
+      if (isCurrent?.ok === false) return isCurrent;
       // Drop the node's warnings that were also found locally, because those are shown above the plan with their source
       // lines.
       const warnings = answer.warnings.filter(

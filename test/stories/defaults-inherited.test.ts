@@ -40,6 +40,20 @@ test("no cluster is created on machines that would ignore the defaults", async (
   expect([status === 0, site.log]).toEqual([false, []]);
 });
 
+test("a single document does not create one there either, unless it joins a cluster", async () => {
+  site = createClusterSite("0.2.2");
+  const { address, code, fingerprint, state } = await site.boot("c1", 11, { isClaimed: false });
+  const enroll = `enroll ${address} --code ${code()} --fingerprint ${fingerprint}`;
+  site.operator.put("node.yaml", "role: single\n");
+  const refusal = /runs Corium 0\.2\.2, which would refuse or misread [^]*current image/;
+  expect((await site.cctl(`${enroll} --config node.yaml --yes`)).err).toMatch(refusal);
+  expect((await site.cctl(enroll)).status).toBe(0);
+  expect((await site.cctl(`apply ${address} -f node.yaml --yes`)).err).toMatch(refusal);
+  expect(state.documents.latest()).toBeUndefined();
+  site.operator.put("node.yaml", "role: worker\njoin: { tokenFrom: { file: /etc/corium/secrets/join-token } }\n");
+  expect((await site.cctl(`apply ${address} -f node.yaml --dry-run`)).status).toBe(0);
+});
+
 test("an upgraded cluster matches its old file, and the plan lists each inherited value once", async () => {
   await startUpgradedCluster();
   const { status, all } = await site.apply();

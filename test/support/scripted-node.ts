@@ -7,6 +7,7 @@ import type { AddressInfo } from "node:net";
 import { realRandom } from "../../lib/host/random.ts";
 import { createLegacyServerCertificate } from "./mint-server.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
+import { version } from "../../lib/core/version.ts";
 
 export interface ReceivedRequest {
   readonly method: string;
@@ -49,7 +50,12 @@ export async function startScriptedNode(
       const { status = 200, headers = {}, body = "", breaksOff } = respond(request);
       const content = typeof body === "string" ? body : JSON.stringify(body);
       const length = Buffer.byteLength(content) + (breaksOff === true ? 1 : 0);
-      const all = { "Content-Type": "application/json", "Content-Length": String(length), ...headers };
+      const all = {
+        "Corium-Version": version,
+        "Content-Type": "application/json",
+        "Content-Length": String(length),
+        ...headers,
+      };
       const lines = Object.entries(all).map(([name, value]) => `${name}: ${value}\r\n`);
       socket.end(`HTTP/1.1 ${status} X\r\n${lines.join("")}\r\n${content}`);
     });

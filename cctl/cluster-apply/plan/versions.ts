@@ -4,6 +4,7 @@ import { checkJoinVersion, checkReadsSecrets } from "../../cluster/join-version.
 import { runsControlPlane } from "../../engine/model.ts";
 import { type ClusterSnapshot, type PlannedMachine, isController, planProblem, problemFromError } from "../model.ts";
 import { hasOldDefaults, listFieldsMisreadBy } from "../../../config/old-defaults.ts";
+import { NEW_IMAGE_HINT, describeOldRelease } from "../../actions/old-release.ts";
 
 /** Adds the change of k0s, or its refusal, to each machine that has yet to get its document. */
 export function withK0sChanges({ machines, founder, request, restore }: ClusterSnapshot): readonly PlannedMachine[] {
@@ -43,11 +44,10 @@ function withOldReleaseProblem(one: PlannedMachine): PlannedMachine {
   const { version } = status.os.booted;
   const fields = listFieldsMisreadBy(version, text, facts.inherited ?? {});
   if (fields.length === 0) return one;
-  const message = `this machine runs Corium ${version}, which would refuse or misread ${fields.join(", ")}`;
   const hint = status.bootstrapped
     ? "upgrade it first with `cctl upgrade`, or write these fields as its document has them"
-    : "boot it from a current image";
-  return { ...one, problems: [planProblem("too-old", message, hint), ...problems] };
+    : NEW_IMAGE_HINT;
+  return { ...one, problems: [planProblem("too-old", describeOldRelease(version, fields), hint), ...problems] };
 }
 
 /** Returns true if the machine is the first controller with the next minor version of Kubernetes. */
