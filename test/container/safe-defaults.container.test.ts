@@ -118,6 +118,8 @@ async function expectOldValues(site: LifeSite, name: string): Promise<void> {
 async function expectOldControlPlane(site: LifeSite, name: string): Promise<void> {
   const c1 = site.node("c1");
   await eventually("a privileged pod to be accepted", () => createPrivilegedPod(site, name));
+  // A pod without a controller would stop the next drain.
+  await c1.kubectl(["delete", "pod", name, "--now"]);
   await writeSecret(c1, name);
   await eventually("the Secret to be stored in plain text", () => isInPlainText(c1, name));
   expect(await c1.shell.must("pgrep -ax kube-apiserver")).not.toContain("audit");

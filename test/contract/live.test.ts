@@ -1,7 +1,7 @@
 // budget: 240 s
 /** Tests the real daemon over its socket: the apply gate against every diff case, and fifty concurrent operators. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import { recordBaseline } from "../support/in-service.ts";
 import { getPinnedK0sVersion, readDiffCases, parseDryRunVerdict, expectedDiffVerdict } from "../support/diff-cases.ts";
@@ -23,7 +23,7 @@ afterAll(async () => {
 for (const testCase of readDiffCases()) {
   test(`diff through the API: ${testCase.name}`, async () => {
     recordBaseline(corium.state, testCase.baseline, { atMs: Date.now(), ...getPinnedK0sVersion(testCase) });
-    const { document } = parseDocument(testCase.proposal, { nowMs: Date.now() });
+    const { document } = parseDocument(testCase.proposal, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
     // If the cluster may have other controllers, a node accepts cluster-wide changes only in a coordinated apply.
     const coordinated = document !== undefined && canHaveMultipleControllers(document);
     const body = { document: testCase.proposal, ...(coordinated ? { coordinated } : {}) };

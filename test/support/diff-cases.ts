@@ -2,7 +2,7 @@
  * Provides the `corium diff` cases and their expected results through the API of a node that runs the baseline. A dry
  * run returns the plan, or a refusal that lists only the refused fields.
  */
-import { parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import type { ApplyAnswer, ErrorBody } from "../../api/wire.ts";
 import { readCaseTable } from "./cases.ts";
 
@@ -57,6 +57,6 @@ export function parseDryRunVerdict({ status, body }: { readonly status: number; 
  * version.
  */
 export function getPinnedK0sVersion({ baseline }: DiffCase): { readonly k0sVersion?: string } {
-  const k0sVersion = parseDocument(baseline, { nowMs: Date.now() }).document?.kubernetes.version;
+  const k0sVersion = parseDocument(baseline, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document?.kubernetes.version;
   return k0sVersion === undefined ? {} : { k0sVersion };
 }
