@@ -29,7 +29,10 @@ function save(path: string, text = ""): void {
 async function createShop(wave: string, number: number): Promise<Shop> {
   lab.startAnotherCluster();
   const node = await lab.boot("c1", number);
-  lab.write(["c1"], "all: { cluster: { name: shop }, upgrades: { automatic: none } }");
+  lab.write(
+    ["c1"],
+    `all: { cluster: { name: shop }, upgrades: { automatic: none, source: { url: "https://127.0.0.1:1" } } }`,
+  );
   expect(await lab.apply("--yes --no-kubeconfig")).toMatchObject({ status: 0 });
   const file = `sites/${wave}/shop-${number}/cluster.yaml`;
   save(file, lab.operator.text("cluster.yaml"));
