@@ -366,7 +366,10 @@ describe("a node in service", () => {
 test("a rehearsal restores the volumes before it is isolated, and leaves the destination as it was", async () => {
   const describeDestination = () => shell(`find ${DESTINATION} -printf '%p %s %T@\\n' | sort`);
   const [machine, before] = [await createBlankMachine(), await describeDestination()];
-  machine.fake.programs.set("nft", ({ argv }) => (argv.includes("--check") ? "" : { exitCode: 1 }));
+  // The firewall loads, but the isolation is not in force.
+  machine.fake.programs.set("nft", ({ argv }) =>
+    argv.includes("-f") || argv.at(-1) === "corium" ? "" : { exitCode: 1 },
+  );
   const output = await expectCctl(machine, "restore n3 /n1.age --rehearse --yes", 1);
   expect(output).toMatch(/rehearsal FAILED[^]*shop\/db: restored[^]*did not come back:\n +- shop\/new: NO COPY/);
   expect([await describeTree(DATABASE), await describeDestination()]).toEqual([TREES.database, before]);
