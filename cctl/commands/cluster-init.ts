@@ -25,8 +25,8 @@ all:
     endpoint: 192.0.2.100 # Nodes and kubectl use this address. Here it is the virtual IP below.
   install:
     disk: { type: nvme } # The system is installed on this disk. The selector must match exactly one.
-  volumes: # This gives the cluster a default StorageClass. Each volume is a directory on one machine.
-    path: /var/lib/volumes # This is on the system disk. To use a data disk, choose a path below its mountPoint.
+  # This gives the cluster a default StorageClass. Each volume is a directory on one machine's system disk.
+  volumes: {} # To use a data disk, set a path below its mountPoint: { path: /srv/data/volumes }
   backup: # The control plane and the volumes are backed up every day, encrypted to the key of "cctl backup key".
     s3:
       endpoint: https://s3.example.net

@@ -76,6 +76,7 @@ export const DOCUMENT_FINDING_CODES = {
     meaning: "a value has an unfilled variable or is still encrypted",
   },
   "missing-file": { severity: "warning", meaning: "a chart file is not on this computer" },
+  "example-key": { severity: "warning", meaning: "a backup key is an example from the manual" },
   "same-disk": { severity: "warning", meaning: "backups are stored on the disk that holds their data" },
   unencrypted: { severity: "error", sparesRunning: true, meaning: "a setting moves data off an encrypted volume" },
   encoding: { severity: "warning", meaning: "the file is UTF-16, which a node cannot read" },

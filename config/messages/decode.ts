@@ -144,6 +144,12 @@ export const yamlErrorMessages = {
         : `unknown key ${quoteUserText(truncateYamlKey(key))}`;
     return problem("unknown-key", shown, hint);
   },
+  valuelessBlock: (key: string): ValidationProblem =>
+    problem(
+      "no-value",
+      `${key} has no value`,
+      `indent its fields below it, write ${key}: {} for its defaults, or remove the line`,
+    ),
   valueless: (key: string, effect: "refused" | "lost" | "ignored"): ValidationProblem =>
     effect === "refused"
       ? problem(

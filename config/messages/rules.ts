@@ -71,6 +71,12 @@ export const crossFieldValidationMessages = {
       `${field} is set, but ${block} is not enabled`,
       `set ${block}.enabled: true, or remove ${field}`,
     ),
+  exampleRecipient: (): ValidationProblem =>
+    problem(
+      "example-key",
+      "this key is an example from the manual, so no backup is encrypted to it, and the node is degraded",
+      "remove it; without backup.recipients, cctl supplies your own key",
+    ),
   manyRecipients: (count: number, max: number): ValidationProblem =>
     problem(
       "value",

@@ -1,8 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { testRuleCases } from "../../test/support/rule-cases.ts";
 import { parseDocument } from "../load.ts";
+import { EXAMPLE_AGE_RECIPIENT } from "../values/age-key.ts";
 
-const KEY = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
+const KEY = "age12f8n88gmn6ej5q0cnex9q6zcr8j0dud68uexmdtkf8fcsscj75cq0ccky4";
 const keys = (...all: string[]): string => `role: single\nbackup: {enabled: true, recipients: [${all.join(", ")}]}\n`;
 const s3 = (more: string): string =>
   keys(KEY).replace("]}", `], s3: {endpoint: "http://s3.lan:9000", accessKeyId: a, ${more}}}`);
@@ -23,7 +24,8 @@ describe("backup", () =>
   testRuleCases([
     ["needs no recipient, because cctl supplies one", "role: single\nbackup: {}\n"],
     ["accepts a recipient", keys(KEY)],
-    ["refuses a recipient with a typo", keys(KEY.replace("z7h", "zh7")), "value backup.recipients[0]"],
+    ["refuses a recipient with a typo", keys(KEY.replace("gmn", "mgn")), "value backup.recipients[0]"],
+    ["warns of a key from the manual", keys(KEY, EXAMPLE_AGE_RECIPIENT), "example-key backup.recipients[1]"],
     ["refuses too many recipients", keys(...Array<string>(33).fill(KEY)), "value backup.recipients"],
     ["accepts an S3 bucket", s3("bucket: shop, folder: a/b, secretAccessKeyFrom: {file: /s}")],
     ["requires a secret key for S3", s3("bucket: shop"), "missing backup.s3.secretAccessKey"],

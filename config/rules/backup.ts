@@ -1,5 +1,5 @@
 import { findAwsEndpointRegion } from "../../lib/core/s3-region.ts";
-import { MAX_AGE_RECIPIENTS } from "../values/age-key.ts";
+import { EXAMPLE_AGE_RECIPIENTS, MAX_AGE_RECIPIENTS } from "../values/age-key.ts";
 import { parseIp } from "../values/ip.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { s3ValidationMessages } from "../messages/s3.ts";
@@ -22,6 +22,10 @@ export function validateBackupConfig(context: ValidationRuleContext): void {
   if (backup.enabled === false) return;
   if (role === "worker" && !context.isRunning && !context.given(["volumes"]) && !context.given(["backup", "volumes"]))
     return context.report(["backup"], volumeBackupValidationMessages.workerWithoutVolumes());
+  for (const [index, recipient] of (backup.recipients ?? []).entries()) {
+    if (EXAMPLE_AGE_RECIPIENTS.some((example) => example === recipient))
+      context.report(["backup", "recipients", index], crossFieldValidationMessages.exampleRecipient());
+  }
   const count = backup.recipients?.length ?? 0;
   if (count > MAX_AGE_RECIPIENTS)
     context.report(["backup", "recipients"], crossFieldValidationMessages.manyRecipients(count, MAX_AGE_RECIPIENTS));

@@ -26,7 +26,7 @@ testRuleCases([
   ["refuses a DNS server with an interface", 'role: single\ndns: {servers: ["fe80::1%eno1"]}', "value dns.servers[0]"],
 ]);
 
-const BACKUP = "enabled: true, recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]";
+const BACKUP = "enabled: true, recipients: [age12f8n88gmn6ej5q0cnex9q6zcr8j0dud68uexmdtkf8fcsscj75cq0ccky4]";
 const toBucket = (endpoint: string, directory: string): string =>
   `backup: {${BACKUP}, volumes: {directories: ["${directory}"]},
     s3: {endpoint: "${endpoint}", bucket: shop, accessKeyId: a, secretAccessKey: b}}`;

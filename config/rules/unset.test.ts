@@ -39,6 +39,10 @@ describe("a secret that is written without a value", () => {
 const listEmptyKeys = (text: string) =>
   parseDocument(text, { nowMs: 0 }).findings.filter(({ code }) => code === "no-value");
 
+test("tells how to get the defaults of a block without a value", () => {
+  expect(listEmptyKeys("role: single\nvolumes:\n")).toMatchObject([{ hint: expect.stringContaining("volumes: {}") }]);
+});
+
 test.each([
   ["cluster.name", "role: single\ncluster:\n  name:\n"],
   ["cluster.endpoint", "role: controller\ncluster:\n  endpoint:\n"],

@@ -1,7 +1,7 @@
 import { describe } from "bun:test";
 import { testRuleCases } from "../../test/support/rule-cases.ts";
 
-const KEY = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
+const KEY = "age12f8n88gmn6ej5q0cnex9q6zcr8j0dud68uexmdtkf8fcsscj75cq0ccky4";
 const WORKER = "role: worker\njoin: {tokenFrom: {file: /t}}\nvolumes: {}";
 const withBackup = (fields: string, head = "role: single\nvolumes: {}"): string =>
   `${head}\ndisks: [{name: b, device: /dev/disk/by-id/b, mountPoint: /mnt/b}]\nbackup: {enabled: true, recipients: [${KEY}], ${fields}}\n`;

@@ -1,5 +1,5 @@
 /** Finds keys that are present but have no value, as an unset template variable leaves them. */
-import type * as z from "zod";
+import * as z from "zod";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { type DocumentFieldPath, getValueAtPath } from "../path.ts";
@@ -26,6 +26,7 @@ export function findEmptyKeyProblem(
   if (refusesNull === true) return yamlErrorMessages.valueless(name, "refused");
   const { kind } = getSchemaShape(field);
   const isIgnored = !isBlank || losesNothing || acceptsNull === true || kind === "list" || kind === "record";
+  if (!isIgnored && kind === "map" && z.safeParse(field, {}).success) return yamlErrorMessages.valuelessBlock(name);
   return yamlErrorMessages.valueless(name, isIgnored ? "ignored" : "lost");
 }
 

@@ -68,7 +68,8 @@ export const firewallSchema = z
         class: "guarded",
         // A parsed document has the block only if the firewall is on.
         normal: () => undefined,
-        description: "Whether the firewall is on. Default: true.",
+        description:
+          "Whether the firewall is on. Default: true with this block, and without it wherever the members are known.",
         examples: [false],
       }),
     operators: boundedListSchema(MAX_DOCUMENT_LIST_ENTRIES, sourceRange)

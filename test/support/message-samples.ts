@@ -78,6 +78,7 @@ const decodeSamples: Samples<typeof yamlErrorMessages> = {
     ["timezone", undefined, KEY_FIELDS, scheduleHints.timeZoneKey],
     ["<<", undefined, KEY_FIELDS, undefined],
   ],
+  valuelessBlock: [["volumes"]],
   valueless: [
     ["serial", "refused"],
     ["mirror", "lost"],

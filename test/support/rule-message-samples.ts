@@ -24,6 +24,7 @@ const ruleSamples: Samples<typeof crossFieldValidationMessages> = {
   imagesWithoutPods: [[]],
   imagesPulledAlways: [[]],
   sendersWithoutApi: [[]],
+  exampleRecipient: [[]],
   manyRecipients: [[40, 32]],
   haEndpointMissing: [[]],
   haBoundary: [["10.0.0.255/24"]],
