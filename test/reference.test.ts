@@ -99,7 +99,9 @@ describe("every field of the schema", () => {
         return [];
       // These defaults depend on the cluster, so their descriptions state them.
       if (INHERITABLE_PATHS.some((path) => path === pattern))
-        return description.includes(`Default: ${String(filled ?? true)}`) ? [] : [`${pattern}: ${description}`];
+        return description.includes(`Default: ${typeof filled === "string" ? filled : JSON.stringify(filled ?? true)}`)
+          ? []
+          : [`${pattern}: ${description}`];
       return JSON.stringify(filled) === JSON.stringify(documentedDefault)
         ? []
         : [`${pattern}: ${JSON.stringify(documentedDefault)}, but ${JSON.stringify(filled)}`];
