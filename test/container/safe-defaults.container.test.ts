@@ -182,7 +182,7 @@ describe("a cluster from a plain file of 0.2.2", () => {
     let isOld = true;
     const boot: ContainerLab["boot"] = async (name, number) => {
       const node = lab.create(name, number);
-      if (isOld) installSlots(node, [older, release]);
+      installSlots(node, isOld ? [older, release] : [release]);
       await node.start();
       return node;
     };
