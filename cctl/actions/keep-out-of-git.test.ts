@@ -37,6 +37,15 @@ test.each(["shop.kubeconfig", "admin [1].conf"])("ignores %s and its former vers
   expect(await listAddable()).toEqual([".gitignore", "cluster.yaml"]);
 });
 
+test("refuses a tracked kubeconfig whose path is relative to the user's directory", async () => {
+  put("shop.kubeconfig");
+  await git("add", "shop.kubeconfig");
+  const before = process.cwd();
+  process.chdir(root);
+  const result = await ignoreKubeconfig(context, "site/shop.kubeconfig").finally(() => process.chdir(before));
+  expect(result).toMatchObject({ error: { message: expect.stringContaining("Git tracks site/shop.kubeconfig") } });
+});
+
 test("extends a .gitignore once, and keeps its content and its line ends", async () => {
   put(".gitignore", "# mine\r\nout");
   put("secrets/s3");

@@ -1,5 +1,5 @@
 /** Keeps kubeconfigs and unencrypted secrets out of the Git repository that holds a cluster file. */
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { SECRETS_SUBDIRECTORY_NAME as SECRETS } from "../../config/secrets/secret-files.ts";
 import { findEncryption } from "../../config/secrets/unfilled-secret.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
@@ -136,7 +136,7 @@ async function isInRepository({ files }: GitContext, directory: string): Promise
 function runGit({ exec, io }: GitContext, directory: string, args: readonly string[]) {
   const env = Object.fromEntries(["PATH", "HOME"].flatMap((name) => (io.env[name] ? [[name, io.env[name]]] : [])));
   // A repository's own settings could otherwise name a program for Git to run.
-  const argv = ["git", "-C", directory, "-c", "core.fsmonitor=false", ...args];
+  const argv = ["git", "-C", resolve(directory), "-c", "core.fsmonitor=false", ...args];
   return exec({ argv, env, timeoutMs: 10_000, signal: io.signal });
 }
 
