@@ -11,7 +11,7 @@ import { canonicalJson } from "../lib/core/canonical-json.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
-const PINNED = { renderVersion: 9, fingerprint: "0cea62f89c840788" };
+const PINNED = { renderVersion: 9, fingerprint: "e1cc8c0c5d5c10f5" };
 
 interface Secrets {
   readonly authPass: string;

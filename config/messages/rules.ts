@@ -75,7 +75,7 @@ export const crossFieldValidationMessages = {
     problem(
       "example-key",
       "this key is an example from the manual, so no backup is encrypted to it, and the node is degraded",
-      "remove it; without backup.recipients, cctl supplies your own key",
+      "remove it; without backup.recipients, your own key is used",
     ),
   manyRecipients: (count: number, max: number): ValidationProblem =>
     problem(

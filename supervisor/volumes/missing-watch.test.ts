@@ -16,7 +16,7 @@ const PATH = "/var/lib/volumes/pvc-1_shop_db";
 
 /** The claim shop/db is bound to the node and has a pod, but no directory. */
 function createNode(role: "single" | "worker", more: object = {}) {
-  const fields = { ...(role === "worker" && WORKER_FIELDS), volumes: {}, ...more };
+  const fields = { ...(role === "worker" && WORKER_FIELDS), volumes: {}, backup: { enabled: false }, ...more };
   const host = createStatusTestHost({ units: { "k0sworker.service": { activeState: "active", isEnabled: true } } });
   const [state, document] = [createInMemoryState(), buildNodeDocument(fields)];
   markBootstrapped(state, formatNodeDocument(fields));

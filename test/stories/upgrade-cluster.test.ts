@@ -179,6 +179,7 @@ test("refuses to give a worker a newer k0s than its controllers, all of which mu
   expect(await refused("c1 c2 w1")).toContain("not all of its controllers are listed");
   expect(await refused("c1 c2 w1 --via c3")).toContain("v1.36.3+k0s.2 on its controller c3");
   expect(touched()).toEqual([]);
+  await cctl("backup key");
   expect((await cctl(`upgrade c1 c2 c3 w1 ${minor} --yes`)).status).toBe(0);
 });
 
