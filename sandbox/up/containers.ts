@@ -72,9 +72,12 @@ function writeContainerRecord(network: BridgeNetwork, nodes: readonly ContainerN
 
 export const areDevContainersRunning = (): boolean => readContainerRecord()?.nodes.some(isAlive) === true;
 
-/** Stops the nodes and deletes their data. Returns whether any was running. */
+/** Also true after a power loss, which leaves the nodes' data and the user's files. */
+export const hasDevContainers = (): boolean => existsSync(recordFile);
+
+/** Stops the nodes and deletes their data. Returns whether there were any. */
 export async function destroyDevContainers(): Promise<boolean> {
-  const [running, wasRunning] = [readContainerRecord(), areDevContainersRunning()];
+  const running = readContainerRecord();
   if (running !== undefined) {
     const cut = running.nodes.map((node) =>
       cutContainerPower(node.directory, () => (isAlive(node) ? node.pid : undefined)),
@@ -85,7 +88,7 @@ export async function destroyDevContainers(): Promise<boolean> {
       rmSync(path, { recursive: true, force: true });
   }
   await runProgramOrThrow(["rm", "-rf", directory], 600_000);
-  return wasRunning;
+  return running !== undefined;
 }
 
 /** A failure deletes the node's directory, so its console log gets a second name outside of it. */

@@ -15,7 +15,7 @@ import {
 import { realClock } from "../../lib/host/clock.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import {
-  areDevContainersRunning,
+  hasDevContainers,
   DEV_UP_SITE_DIRECTORY,
   MAX_CONTAINER_NODES,
   startDevContainers,
@@ -311,7 +311,7 @@ async function upInContainers({ arch, k0s, images, nodes = "1" }: Options): Prom
     refuseUsage("containers can only have the architecture of this machine");
   if (!/^[1-9]\d*$/.test(nodes) || Number(nodes) > MAX_CONTAINER_NODES)
     refuseUsage(`invalid --nodes ${JSON.stringify(nodes)}: expected a number from 1 to ${MAX_CONTAINER_NODES}`);
-  if (areDevContainersRunning() || findKeptDevVm() !== undefined) {
+  if (hasDevContainers() || findKeptDevVm() !== undefined) {
     printDevUpProgress("nodes already exist; `sudo ./dev up --stop` deletes them");
     return 1;
   }
@@ -331,8 +331,8 @@ async function upInContainers({ arch, k0s, images, nodes = "1" }: Options): Prom
 async function upInVirtualMachine({ arch, k0s, images, nodes }: Options): Promise<number> {
   const architecture = parseArchOption(arch);
   if (nodes !== undefined || images !== undefined) refuseUsage("--nodes and --images need --container");
-  if (areDevContainersRunning()) {
-    printDevUpProgress("container nodes are already running; `sudo ./dev up --stop` deletes them");
+  if (hasDevContainers()) {
+    printDevUpProgress("container nodes already exist; `sudo ./dev up --stop` deletes them");
     return 1;
   }
   const earlier = findKeptDevVm();
@@ -353,7 +353,7 @@ async function main(argv: readonly string[]): Promise<number> {
   const options = parse(argv);
   if (options.stop === true) {
     if (process.getuid?.() !== 0) {
-      const isRunning = findKeptDevVm() !== undefined || areDevContainersRunning();
+      const isRunning = findKeptDevVm() !== undefined || hasDevContainers();
       process.stderr.write(isRunning ? "the nodes run as root; run: sudo ./dev up --stop\n" : "nothing is running\n");
       return isRunning ? 1 : 0;
     }
