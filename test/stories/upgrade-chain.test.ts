@@ -136,7 +136,7 @@ test("a cluster that is four minor versions behind reaches the newest with one c
   };
 
   const result = await site.cctl(UPGRADE, { answers: ["y"], onPrint: recordSkew });
-  expect([result.status, result.err.match(/\[y\/N\]/g)?.length]).toEqual([0, 1]);
+  expect([result.status, result.err.match(/\[y\/N\]/g)?.length], result.err).toEqual([0, 1]);
   expect(result.out).toContain(
     STEPS.map(
       ({ version, k0sVersion }, at) =>
