@@ -49,6 +49,12 @@ export const readBackedUpSettings = (backup: {
   readonly document: string;
 }): InheritedSettings => backup.manifest.inherited ?? migrateOldDefaults(backup.document);
 
+/** Takes the response of `GET /v1/config`. A node that reports no inherited settings runs an earlier release. */
+export const readReportedSettings = (config: {
+  readonly inherited?: InheritedSettings | undefined;
+  readonly document: string;
+}): InheritedSettings => config.inherited ?? migrateOldDefaults(config.document);
+
 /** Lists the fields for which a release would refuse the document, or would silently use another value. */
 export function listFieldsMisreadBy(version: string, text: string, inherited: InheritedSettings): readonly string[] {
   if (!hasOldDefaults(version)) return [];

@@ -16,6 +16,7 @@ export interface ParsedProposedDocument {
 
 /** With the value `accept`, a machine that is not in service takes values that only a new document may not have. */
 export const EARLIER_VALUES_HEADER = "Corium-Earlier-Values";
+export const ACCEPT_EARLIER_VALUES: Readonly<Record<string, string>> = { [EARLIER_VALUES_HEADER]: "accept" };
 
 type Parse<Text, Parsed> = (text: Text, nowMs: number) => Parsed;
 

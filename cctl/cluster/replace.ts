@@ -31,7 +31,7 @@ import { countMinorSteps } from "../../lib/bundle/k0s-change.ts";
 import { JOIN_KUBERNETES_FLAG, readK0sConsent, toK0sConsentHeader } from "../cli/k0s-consent.ts";
 import { formatK0sChange, formatWorkerK0s } from "../output/k0s-change.ts";
 import { KUBERNETES_UPGRADE_NOTE, UNREPORTED_K0S_WARNING, checkJoinVersion } from "./join-version.ts";
-import { EARLIER_VALUES_HEADER } from "../../diff/proposal.ts";
+import { ACCEPT_EARLIER_VALUES } from "../../diff/proposal.ts";
 import { keepRecipientsOf } from "../actions/recipients.ts";
 
 export const clusterReplaceCommand: CctlCommand = {
@@ -96,7 +96,7 @@ async function replaceNode(context: CctlContext, args: ParsedArguments): Promise
 }
 
 /** The old node's document is lost with it, so any of the new one's values may have run before. */
-const SUCCESSOR_HEADERS = { [EARLIER_VALUES_HEADER]: "accept" };
+const SUCCESSOR_HEADERS = ACCEPT_EARLIER_VALUES;
 
 /** Runs every check that could refuse the replacement, before the old node is removed. */
 async function planReplacement(context: CctlContext, args: ParsedArguments): Promise<Result<Replacement, AppError>> {

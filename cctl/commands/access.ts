@@ -20,7 +20,7 @@ import { printWarnings } from "../shell/print-warnings.ts";
 import { parseGrantOptions, requestKubeconfig } from "./kubeconfig-request.ts";
 import { kubeconfigGrantCommands } from "./revocation/kubeconfigs.ts";
 import { buildWorkerDocument, listWorkerNotices, type WorkerSettings } from "./worker-document.ts";
-import { migrateOldDefaults } from "../../config/old-defaults.ts";
+import { readReportedSettings } from "../../config/old-defaults.ts";
 
 const fileFlags: readonly FlagSpec[] = [
   {
@@ -127,7 +127,7 @@ async function workerConfig(context: CctlContext, args: ParsedArguments): Promis
   if (!config.ok) return config;
   const nowMs = context.clock.nowMs();
   const running = config.value.json.document;
-  const inherited = config.value.json.inherited ?? migrateOldDefaults(running);
+  const inherited = readReportedSettings(config.value.json);
   const { document, written } = parseDocument(running, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited });
   if (document === undefined) return fail("document", `this client cannot parse the document of ${client.label}`);
   // The token carries a directory that the cluster has only inherited.

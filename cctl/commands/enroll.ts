@@ -30,7 +30,7 @@ import {
 } from "../actions/secrets.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { confirmPlan } from "../shell/change.ts";
-import { EARLIER_VALUES_HEADER } from "../../diff/proposal.ts";
+import { ACCEPT_EARLIER_VALUES } from "../../diff/proposal.ts";
 import {
   type UnsentDocument,
   confirmUnseenWipe,
@@ -105,7 +105,7 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
     code: args.flags.get("code"),
     document: text?.value,
     wipes: document && listWipingEntries(document.value.document),
-    headers: isKnown && document?.value.document.join !== undefined ? { [EARLIER_VALUES_HEADER]: "accept" } : {},
+    headers: isKnown && document?.value.document.join !== undefined ? ACCEPT_EARLIER_VALUES : {},
     secrets: secrets.value,
     wipesOwn: args.flags.has("wipe-own"),
     isPatchAcknowledged: args.flags.has("own-patch"),

@@ -26,7 +26,7 @@ import { canRunPods, listNotInForce } from "./health.ts";
 import { keepClusterRecipients } from "./recipients.ts";
 import { fillHiddenValues } from "./hidden-values.ts";
 import { type RenderedDocument, type SeenMachine, findRunningMesh, renderClusterDocuments } from "./render.ts";
-import { migrateOldDefaults } from "../../config/old-defaults.ts";
+import { readReportedSettings } from "../../config/old-defaults.ts";
 
 export interface MachineComparison {
   readonly label: string;
@@ -109,7 +109,7 @@ async function readRunningDocument(
   const { text, assumed, removed } = isAdmin
     ? { text: reported, assumed: [], removed: [] }
     : fillHiddenValues(reported, machine.settings);
-  const inherited = config.value.json.inherited ?? migrateOldDefaults(text);
+  const inherited = readReportedSettings({ ...config.value.json, document: text });
   const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited });
   const current = document?.role === undefined ? undefined : { text, document, etag, inherited };
   result.differences.push(...removed);

@@ -10,7 +10,7 @@ import type { NodeClient } from "../client/client.ts";
 import { isAwaitingDocument } from "../output/status.ts";
 import { listOperations } from "../shell/follow.ts";
 import { type Known, type NodeSnapshot, type RunNode, runsControlPlane, type LiveNode } from "./model.ts";
-import { migrateOldDefaults } from "../../config/old-defaults.ts";
+import { readReportedSettings } from "../../config/old-defaults.ts";
 
 export async function readLiveNode(client: NodeClient): Promise<Known<LiveNode>> {
   const response = await client.get("/v1/node");
@@ -30,7 +30,7 @@ export async function inspectNode(client: NodeClient, label = client.label): Pro
   const config = await client.get("/v1/config");
   if (!config.ok) return config.error.code === "unconfigured" ? ok(node) : config;
   const { document: text, etag } = config.value.json;
-  const inherited = config.value.json.inherited ?? migrateOldDefaults(text);
+  const inherited = readReportedSettings(config.value.json);
   const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited });
   if (document === undefined && status.bootstrapped) {
     return fail("document", "failed to parse the node's document", {

@@ -7,7 +7,7 @@ import type { ClusterFile, DeferredError } from "../../../config/cluster/model.t
 import type { Document } from "../../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../../config/load.ts";
 import {
-  EARLIER_VALUES_HEADER,
+  ACCEPT_EARLIER_VALUES,
   isClusterWideField,
   isUnchangedField,
   mayHaveRunBefore,
@@ -77,4 +77,4 @@ export function lintDeferredErrors({
 export const toEarlierValuesHeader = ({
   machine,
 }: Pick<PlannedMachine, "machine">): Readonly<Record<string, string>> =>
-  (machine.deferredErrors ?? []).length === 0 ? {} : { [EARLIER_VALUES_HEADER]: "accept" };
+  (machine.deferredErrors ?? []).length === 0 ? {} : ACCEPT_EARLIER_VALUES;
