@@ -40,7 +40,7 @@ export interface ParseDocumentOptions {
   readonly allowsFutureCa?: boolean;
   /** The k0s versions that this release supports. If omitted, there is no warning about an unlisted version. */
   readonly k0sVersions?: readonly string[];
-  /** The values that the node's cluster has instead of the defaults. A new cluster has none. */
+  /** The old defaults that a cluster from before 0.3 keeps. They apply to fields that the document leaves out. */
   readonly inherited?: InheritedSettings | undefined;
 }
 

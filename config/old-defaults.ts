@@ -24,8 +24,9 @@ const OLD_DEFAULTS: Readonly<Record<InheritablePath, unknown>> = {
   "backup.volumes": { enabled: false },
 };
 
-/** The fields that 0.2 requires in a block, and those that it does not know. */
+/** Release 0.2 requires each of these fields whenever its block is present. */
 const FORMERLY_REQUIRED = ["ha.enabled", "backup.enabled", "firewall.operators", "kubernetes.podSecurity.level"];
+/** Release 0.2 rejects these fields as unknown. */
 const FORMERLY_UNKNOWN = ["firewall.enabled", "backup.volumes.enabled"];
 
 const parse = (text: string, inherited: InheritedSettings = {}) =>

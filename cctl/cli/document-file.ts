@@ -32,7 +32,8 @@ export interface DocumentFile {
 /**
  * Reads and validates a document. Certificate expiry is checked only for a new node, because only a node in service
  * knows which expired certificates it already runs with. A successor is a blank machine that restores a backup or
- * replaces a node, and may have the values that these had. A known machine is one if it joins again, as after a restore.
+ * replaces a node, and may keep values that only earlier releases allowed. A known machine counts as a successor if its
+ * document joins a cluster.
  */
 export async function readValidatedDocument(
   context: CctlContext,

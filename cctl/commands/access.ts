@@ -130,7 +130,7 @@ async function workerConfig(context: CctlContext, args: ParsedArguments): Promis
   const inherited = readReportedSettings(config.value.json);
   const { document, written } = parseDocument(running, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT, inherited });
   if (document === undefined) return fail("document", `this client cannot parse the document of ${client.label}`);
-  // The token carries a directory that the cluster has only inherited.
+  // An inherited kubelet directory is left out, because the worker gets it from the join token.
   const worker = { ...settings.value, kubeletDirectory: written?.cluster?.kubeletDirectory };
   // Validate a draft before creating the token. If the document were refused later, the unused token would only be a
   // security risk.

@@ -15,9 +15,9 @@ const FORMS = {
 
 export type NetworkArgName = keyof typeof FORMS;
 
-/** Messages about kernel arguments that configure the network. They show no values, like all others about arguments. */
 type HintedProblem = ValidationProblem & { readonly hint: string };
 
+/** Messages about kernel arguments that configure the network. They show no values, like all others about arguments. */
 export const networkArgMessages = {
   invalid: (name: NetworkArgName, reason: string): NetworkArgProblem => ({
     code: "value",

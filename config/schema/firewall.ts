@@ -66,7 +66,7 @@ export const firewallSchema = z
       .optional()
       .meta({
         class: "guarded",
-        // A parsed document has the block only if the firewall is on.
+        // Parsing drops this field, and drops the whole block if the field is false.
         normal: () => undefined,
         description:
           "Whether the firewall is on. Default: true with this block, and without it wherever the members are known.",

@@ -24,7 +24,7 @@ const TOOL_TIMEOUT_MS = HOUR_MS;
 
 const recordSchema = z.object({
   deletedAt: z.string(),
-  /** How long the node has run since then. A wall clock may jump, so it never decides when data is erased. */
+  /** The node's uptime since the deletion. It decides when the data is erased, because the wall clock may jump. */
   keptMs: z.number(),
   sizeBytes: z.number().optional(),
 });

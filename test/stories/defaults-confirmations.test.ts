@@ -88,7 +88,7 @@ describe("a node that is claimed with a document", () => {
     expect(out).toContain(DISK);
   });
 
-  test("enroll asks before it claims a node that would start on its own document", async () => {
+  test("enroll asks before wiping if the node already has a document, and so cannot show its disks first", async () => {
     const node = await bootLive();
     const own = { kind: "found", text: "role: single\n", origin: "a seed" } as const;
     Object.assign(node.services.config, { findOwn: async () => own });

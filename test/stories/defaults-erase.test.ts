@@ -90,7 +90,7 @@ test("a change of role does not erase a volume that has no copy, unless --no-bac
   expect(asked.all).toContain("reset w1, and erase shop/db WITHOUT A COPY?");
 });
 
-test("a replacement hands the volume over in an ordinary copy, and keeps a safety copy of one that it does not", async () => {
+test("a replacement backs up a volume for the new machine, and makes a safety copy of a volume that is not restored", async () => {
   await createCluster({ s3: S3 });
   encryptWorker();
   site.write(["c1", "w1"], head, NEW_ROLE);

@@ -71,7 +71,7 @@ function listCommands(
   const reset = `cctl reset ${node} --destroy-cluster`;
   return [
     `cctl cluster render -f ${shellQuote(file)} --out documents`,
-    // The restore does not take the safety copies of the reset.
+    // Back up the volumes first, because a restore ignores the safety copies that the reset makes.
     ...(status.volumeBackup?.schedule === undefined ? [] : [`cctl volume backup ${node}`]),
     `cctl backup ${node} --file ${backup}`,
     // An encrypted node loses its claim together with its keys.
