@@ -36,8 +36,6 @@ export type StateMetadataKey =
   | "fingerprint-key"
   /** A keyed fingerprint of the last join token and its source (supervisor/first-boot/join-token.ts). */
   | "join-token"
-  /** The boot in which the node last warned that volumes have no recovery key. */
-  | "reminded-of-recovery"
   /** The boot in which the node last warned about the encryption of its system partitions. */
   | "reminded-of-encryption"
   /** The boot in which the node last warned about other installed systems in the machine. */
