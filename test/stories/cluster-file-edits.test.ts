@@ -85,15 +85,14 @@ describe("the printed line makes the next cluster apply report no change", () =>
     editFile(output.replace(/<secret:registries[^>]*>/, "hunter2"));
     expect(await isFileInSync()).toBe(true);
   });
+});
 
-  test("after the last SSH key is revoked on all nodes, also with JSON output", async () => {
-    await create(allWith(`access: { ssh: ["${SSH_KEY}"] }`));
-    const { out, err } = await site.cctl("access ssh revoke -f ann.pub --yes -o json");
-    expect(JSON.parse(out)).toHaveLength(2);
-    expect(err).toContain("Remove access from the file for c1, w1.");
-    site.write(["c1", "w1"]);
-    expect(await isFileInSync()).toBe(true);
-  });
+test("the revocation of an SSH key asks for no edit, because the file cannot undo it", async () => {
+  await create(allWith(`access: { ssh: ["${SSH_KEY}"] }`));
+  const { out, all } = await site.cctl("access ssh revoke -f ann.pub --yes -o json");
+  expect(JSON.parse(out)).toHaveLength(2);
+  expect(all).not.toContain(REMINDER);
+  expect(await isFileInSync()).toBe(true);
 });
 
 test("nothing is printed if nothing changed, or if no cluster file manages the node", async () => {

@@ -79,7 +79,6 @@ export const sshAccessCommands: readonly CctlCommand[] = [
     operands: "[ADDR…]",
     summary: "Remove an SSH key from nodes (default: all) and end their SSH sessions",
     example: "cctl access ssh revoke -f bob.pub",
-    editsDocument: true,
     flags: [
       { name: "key", value: "KEY", help: "Select the key by fingerprint (SHA256:…) or comment" },
       fileFlag,
