@@ -32,7 +32,7 @@ dnsmasq:dnsmasq-base docker-registry:docker-registry dpkg:dpkg dpkg-deb:dpkg /li
 grub-editenv:grub-common grub-script-check:grub-common keepalived:keepalived nft:nftables ping:iputils-ping setfattr:attr
 shellcheck:shellcheck systemd-analyze:systemd systemd-escape:systemd tinyproxy:tinyproxy-bin unshare:util-linux
 ethtool:ethtool ipset:ipset iptables:iptables jq:jq /bin/kill:procps prometheus:prometheus promtool:prometheus
-restic:restic dhcpd:isc-dhcp-server socat:socat sqlite3:sqlite3 unsquashfs:squashfs-tools wg:wireguard-tools
+restic:restic dhcpd:isc-dhcp-server socat:socat ssh:openssh-client sqlite3:sqlite3 unsquashfs:squashfs-tools wg:wireguard-tools
 wireguard-go:wireguard-go zsh:zsh'
 
 # The tests under test/kubernetes need these conda-forge packages, because Debian does not package the API server.

@@ -11,6 +11,7 @@ import { listHostLinks, registerIsolationCases } from "./single-node/isolation.t
 import { registerLogUploadCase } from "./single-node/log-upload.ts";
 import { registerNoGatewayCases } from "./single-node/no-gateway.ts";
 import { registerKeepClaimCase } from "./single-node/reset.ts";
+import { registerSshCase } from "./single-node/ssh.ts";
 
 setDefaultTimeout(FIRST_BOOT_TIMEOUT_MS);
 
@@ -31,6 +32,7 @@ registerHardwareCases(lab, node);
 registerPlainHealthCase(node);
 registerNoGatewayCases(node);
 registerLogUploadCase(lab, node);
+registerSshCase(lab, node);
 // A restore waits for the workload, so it comes before the gate's cases, which leave broken pods behind.
 registerSqliteBackupCase(lab, node);
 registerGateCases(lab, node);
