@@ -25,6 +25,9 @@ export interface CctlRunResult {
   readonly stderr: string;
 }
 
+/** Removes the lines that cctl prints whenever a step is slow, which depends on the load of the host. */
+export const withoutHeartbeat = (stderr: string): string => stderr.replaceAll(/^cctl: still running after .*\n/gm, "");
+
 /** A virtual machine, whose API is forwarded to this host, or a container node, which is reached at its own address. */
 export type EnrollableMachine = Pick<Vm, "console"> & (Pick<Vm, "port"> | { readonly address: string });
 

@@ -14,12 +14,15 @@ import { K0S_UNIT } from "./harness/documents.ts";
 import { getTestImage } from "./harness/image.ts";
 import { markClockSynchronized, readUnitRunState } from "./harness/inside.ts";
 import { createSystemDiskOverlay } from "./harness/installed.ts";
-import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser, withoutHeartbeat } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { findFreePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 const PASSPHRASE = "a horse of no battery";
 const MARK = "nobody reads this on the disk ".repeat(64);
+/** Fakes the kernel argument, which is enough because only the planner reads it. */
+const ACKNOWLEDGE_PCR7 = `{ tr -d '\\n' </proc/cmdline; echo ' corium.luks-pcr7=acknowledged'; } >/run/cmdline
+  mount --bind /run/cmdline /proc/cmdline`;
 
 /** The volume `vault` is on an array and holds the data of k0s. `attic` is a general-purpose disk. The array `bare` has no volume. */
 const renderDocument = (attic: string): string => `role: single
@@ -46,7 +49,7 @@ const pathTo = (name: string): string => join(directory, name);
 /** The port stays the same across starts, because cctl identifies the node by its address. */
 const port = await findFreePort();
 
-const data = ["data-a", "data-b", "attic", "foreign"].map((serial) => ({
+const data = ["data-a", "data-b", "attic", "foreign", "annex"].map((serial) => ({
   serial,
   path: createRawImage(pathTo(serial), 512),
 }));
@@ -116,9 +119,9 @@ const stateOf = (node: NodeAnswer, name: string): string | undefined =>
 const isActiveWithVolumes = (node: NodeAnswer): boolean =>
   node.phase === "in-service" && node.kubernetes?.active === true && node.storage.volumes !== undefined;
 
-function readSavedKey(): string {
+function readSavedKey(volume = "vault"): string {
   const saved = join(operator.directory, "store/recovery-keys");
-  const files = readdirSync(saved).filter((file) => file.endsWith("_vault.key"));
+  const files = readdirSync(saved).filter((file) => file.endsWith(`_${volume}.key`));
   expect(files).toHaveLength(1);
   return readFileSync(join(saved, files[0] ?? ""), "utf8");
 }
@@ -126,8 +129,8 @@ function readSavedKey(): string {
 const listSlotTypes = async (): Promise<readonly string[]> =>
   ((await machine().shell.must("systemd-cryptenroll /dev/md/crypt | tail -n +2")).match(/[a-z]\w+/g) ?? []).toSorted();
 
-async function testKey(key: string): Promise<number | null> {
-  const command = `printf %s ${key} | cryptsetup open --test-passphrase --disable-external-tokens --key-file - /dev/md/crypt`;
+async function testKey(key: string, device = "/dev/md/crypt"): Promise<number | null> {
+  const command = `printf %s ${key} | cryptsetup open --test-passphrase --disable-external-tokens --key-file - ${device}`;
   return (await machine().shell.run(command, 300_000)).exitCode;
 }
 
@@ -162,11 +165,7 @@ describe("encrypted volumes", () => {
 
   test("creates the volumes at first boot: vault opens only by TPM, and the key of attic is a 0600 file", async () => {
     const { shell } = machine();
-    // Fakes the kernel argument, which is enough because only the planner reads it.
-    await shell.must(
-      `{ tr -d '\\n' </proc/cmdline; echo ' corium.luks-pcr7=acknowledged'; } >/run/cmdline
-       mount --bind /run/cmdline /proc/cmdline`,
-    );
+    await shell.must(ACKNOWLEDGE_PCR7);
     writeFileSync(join(operator.directory, "node.yaml"), renderDocument("attic"));
     await operator.must(["apply", "node1", "--file", "node.yaml", "--yes"], 600_000);
     await operator.waitInService("node1", 900_000);
@@ -262,7 +261,7 @@ describe("encrypted volumes", () => {
     expect([wrong.exitCode, wrong.stdout]).toEqual([1, ""]);
     expect(wrong.stderr).toContain("the passphrase or recovery key does not unlock volume vault");
     const opened = await operator.cctl(["luks", "unlock", "node1", "vault"], 300_000, "");
-    expect(opened.stderr).toBe("");
+    expect(withoutHeartbeat(opened.stderr)).toBe("");
     expect(opened.stdout).toBe("volume vault is unlocked\nthe TPM will unlock the volume again from the next boot\n");
     const node = await until("k0s runs", isActiveWithVolumes);
     expect(stateOf(node, "vault")).toBe("open");
@@ -275,4 +274,14 @@ describe("encrypted volumes", () => {
     const node = await until("in service with its volumes", isActiveWithVolumes);
     expect([stateOf(node, "vault"), stateOf(node, "attic")]).toEqual(["open", "open"]);
   }, 1_200_000);
+
+  test("gives a volume that is added in service its own recovery key", async () => {
+    await machine().shell.must(`${ACKNOWLEDGE_PCR7}; systemctl restart corium-apid`, 300_000);
+    const annex = "  - { name: annex, device: { serial: annex }, unlock: tpm2, mountPoint: /srv/annex }\n";
+    writeFileSync(join(operator.directory, "node.yaml"), renderDocument("attic") + annex);
+    await operator.must(["disk", "add", "node1", "--file", "node.yaml", "--yes"], 900_000);
+    expect(await testKey(readSavedKey("annex"), "/dev/disk/by-id/virtio-annex")).toBe(0);
+    const node = await until("healthy", ({ health }) => health.verdict === "healthy");
+    expect(node.storage.volumes?.at(-1)).toMatchObject({ name: "annex", state: "open", hasRecoveryKey: true });
+  }, 1_500_000);
 });

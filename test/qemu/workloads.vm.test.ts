@@ -7,7 +7,7 @@
 import { afterAll, expect, test } from "bun:test";
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser, withoutHeartbeat } from "../../sandbox/qemu/node.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { until } from "../../sandbox/until.ts";
 import { type KubernetesTestCluster, startKubernetesTestCluster } from "../kubernetes/cluster.ts";
@@ -253,7 +253,7 @@ test(
       `all: { cluster: { name: corium } }\nmachines: [${machine}]\n`,
     );
     const result = await operator.cctl(["cluster", "shutdown", "-f", "cluster.yaml", "--yes"], LONG_MS);
-    expect([result.exitCode, result.stderr.replaceAll(/^cctl: still running after .*\n/gm, "")]).toEqual([0, ""]);
+    expect([result.exitCode, withoutHeartbeat(result.stderr)]).toEqual([0, ""]);
     expect(result.stdout).toContain("unmounting the volumes\nshutting down n12");
     await vm.waitExit(LONG_MS);
     expect(await readOrders(n12, "csi")).toBe(LAST_WRITE);
