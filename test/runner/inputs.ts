@@ -25,6 +25,7 @@ const COMMON_INPUTS = [
   "bunfig.toml",
   "package.json",
   "tsconfig.json",
+  "tsconfig.source.json",
   "dev",
   "dev-install.sh",
   "test/runner/preload.ts",
