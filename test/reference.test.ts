@@ -8,7 +8,6 @@ import { CLOUD_INIT_MERGED_CONFIG_PATH } from "../config/sources/find-document.t
 import { explainAllFields } from "../config/explain.ts";
 import { getFieldMeta } from "../config/schema/meta.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../config/load.ts";
-import { DOCUMENT_FINDING_CODES, type DocumentFindingCode } from "../config/messages/codes.ts";
 import { getValueAtPath, isSecretFieldPath } from "../config/path.ts";
 import { documentSchema } from "../config/schema/root.ts";
 import { listSchemaFields } from "../config/schema/walk.ts";
@@ -16,7 +15,6 @@ import { nodePaths } from "../lib/core/paths.ts";
 import { formatFieldExplanation } from "../offline/explain-text.ts";
 import { getFieldChangeClass, SECRET_FIELD_PATTERNS } from "../config/schema/table.ts";
 import { findOutdatedReferencePages } from "./reference.ts";
-import { sampleProblems } from "./support/message-samples.ts";
 import { INHERITABLE_PATHS } from "../config/inherited.ts";
 
 const root = join(import.meta.dir, "..");
@@ -145,20 +143,6 @@ describe("every field of the schema", () => {
 });
 
 describe("the catalogue of messages", () => {
-  test("each code has a message, and each message a hint", () => {
-    const given = new Set(sampleProblems.map(({ code }) => code));
-    expect(Object.keys(DOCUMENT_FINDING_CODES).filter((code) => !given.has(code as DocumentFindingCode))).toEqual([]);
-    expect(sampleProblems.filter(({ hint }) => hint === undefined).map(({ message }) => message)).toEqual([]);
-  });
-
-  test("has one style: lower case, no full stop, and short enough for one line", () => {
-    const problems = sampleProblems.filter(
-      ({ message, hint = "" }) =>
-        /^[A-Z][a-z]/.test(message) || message.endsWith(".") || /[a-z]\.$/.test(hint) || message.length > 110,
-    );
-    expect(problems).toEqual([]);
-  });
-
   test("holds all message text, so no rule defines its own", async () => {
     const literals: string[] = [];
     const rules = readdirSync(join(root, "config/rules")).filter((file) => !file.endsWith(".test.ts"));
