@@ -17,6 +17,7 @@ export const checkedDocPaths = [
   "README.md",
   ...guidePaths,
   "docs/guides/overlay-and-ha.md",
+  "docs/guides/without-a-cluster-file.md",
   "docs/guides/cni-handover.md",
   "docs/guides/monitoring.md",
 ] as const;
