@@ -94,16 +94,6 @@ groups:
           description: Run `cctl disk usage {{ $labels.instance }}`.
           runbook: docs/reference/checks.md#space-full
 
-      # This rule is for nodes up to 0.2.1. Later ones raise CoriumUrgentCheckFailing.
-      - alert: CoriumNodePressure
-        expr: corium_node_pressure == 1 unless on (job, instance) corium_check_failure{check="pressure"}
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ or $labels.cluster $labels.job }}/{{ or $labels.node $labels.instance }}: The kubelet reports {{ $labels.condition }}"
-          description: The kubelet may evict pods. Run `cctl status {{ $labels.instance }}` for the cause and the fix.
-          runbook: docs/reference/checks.md#node-pressure
-
       - alert: CoriumDatastoreNearQuota
         expr: corium_datastore_size_bytes / corium_datastore_quota_bytes >= 0.8
         for: 5m

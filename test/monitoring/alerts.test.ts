@@ -89,7 +89,6 @@ const CASES: [string, Partial<NodeAnswer>, string[]][] = [
   ["the cluster CA's last year", expiring({ "k0s ca": 364 }), ["CAExpiring"]],
   ["a filesystem that is low", filesystem("low"), ["FilesystemLow"]],
   ["a filesystem that is full", filesystem("full"), ["FilesystemFull"]],
-  ["disk pressure", { kubernetes: { ...kubernetes, nodePressure: ["DiskPressure"] } }, ["NodePressure"]],
   ["etcd at 80% of its quota", { datastore: { ...datastore, sizeBytes: 80 } }, ["DatastoreNearQuota"]],
   ["an etcd alarm", { datastore: { ...datastore, alarms: ["NOSPACE"] } }, ["DatastoreAlarm"]],
   ["a member that is down", members(0, false), ["EtcdMemberDown"]],
