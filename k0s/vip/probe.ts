@@ -1,5 +1,6 @@
 /** Probes a network link for the virtual IP. Each probe sends a few packets and takes a few seconds. */
 import type { Host } from "../../lib/core/ports.ts";
+import { withArpSlot } from "./arp-rate.ts";
 import type { VrrpAdvertisement } from "./parse.ts";
 import { isLocalIpInProcNet, parseNeighbourProbeMacs, parseArping, parseVrrpCaptureOutput } from "./parse.ts";
 
@@ -8,13 +9,22 @@ const CORIUM_BINARY = "/usr/bin/corium";
 /** VRRP advertisements come every second, or every three from a slow master, so a shorter capture could miss them. */
 const LISTEN_SECONDS = 4;
 
+interface AddressProbe {
+  readonly device: string;
+  readonly address: string;
+  /** An address of this machine on that link. */
+  readonly own?: string;
+  /** The number of ARP requests, which are a second apart. */
+  readonly requests?: number;
+}
+
 /**
- * Returns the MAC addresses of other machines that respond for an IP address, whether or not this machine has it. `own`
- * is an address of this machine on that link. Returns undefined if the link cannot be probed.
+ * Returns the MAC addresses of other machines that respond for an IP address, whether or not this machine has it.
+ * Returns undefined if the link cannot be probed.
  */
 export async function probeAddressOwners(
   host: Host,
-  { device, address, own }: { readonly device: string; readonly address: string; readonly own?: string },
+  { device, address, own, requests = 2 }: AddressProbe,
 ): Promise<readonly string[] | undefined> {
   if (address.includes(":")) {
     const result = await host.exec({ argv: [CORIUM_BINARY, "link", "ask", device, address], timeoutMs: 30_000 });
@@ -22,8 +32,13 @@ export async function probeAddressOwners(
   }
   // Without its own address, arping uses duplicate address detection and reports only the first reply.
   const modeFlags = own === undefined ? ["-D"] : ["-b", "-s", own];
-  const argv = ["arping", ...modeFlags, "-c", "2", "-w", "3", "-I", device, address];
-  const result = await host.exec({ argv, timeoutMs: 20_000 });
+  const argv = ["arping", ...modeFlags, "-c", String(requests), "-w", "3", "-I", device, address];
+  // arping waits for a second after a request that gets no reply.
+  const result = await withArpSlot(
+    host,
+    () => host.exec({ argv, timeoutMs: 20_000 }),
+    ({ stdout }) => parseArping(stdout).length === 0,
+  );
   // Exit codes 0 and 1 reflect the number of replies. 2 means that the link does not exist (arping(8)).
   return result.exitCode === 0 || result.exitCode === 1 ? parseArping(result.stdout) : undefined;
 }
@@ -33,8 +48,9 @@ export async function probeAddressOwners(
  * when it takes over the address. After two machines held it, neighbours of the one that gave it up would keep sending
  * there until their ARP entry expires, which takes hours on a router.
  */
-export async function sendGratuitousArp(host: Pick<Host, "exec">, device: string, address: string): Promise<boolean> {
-  const result = await host.exec({ argv: ["arping", "-U", "-c", "1", "-I", device, address], timeoutMs: 20_000 });
+export async function sendGratuitousArp(host: Host, device: string, address: string): Promise<boolean> {
+  const argv = ["arping", "-U", "-c", "1", "-I", device, address];
+  const result = await withArpSlot(host, () => host.exec({ argv, timeoutMs: 20_000 }));
   return result.exitCode === 0;
 }
 

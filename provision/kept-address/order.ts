@@ -12,7 +12,10 @@ import { readLeaseRecord } from "./record.ts";
 import { readKubeletServer } from "./release.ts";
 import { type AddressedNode, findRecordedLink, hasAddress } from "./select.ts";
 
-/** The probes take ten seconds. If a member comes later, k0s starts at the lease and is restarted. */
+/**
+ * In this time the daemon searches about the hundred addresses nearest to its lease. If it finds a member later, k0s
+ * starts at the lease and is restarted.
+ */
 const DECISION_WAIT = { timeoutMs: 45_000, intervalMs: 1_000 };
 
 /** Returns where the address has to go, or undefined if its position is right or does not matter. */

@@ -1,53 +1,51 @@
 /** Probes the link and the new router for the conditions under which a node keeps its previous address. */
-import { z } from "zod";
+import { ARP_PACKETS_PER_SECOND, withArpSlot } from "../../k0s/vip/arp-rate.ts";
 import { probeAddressOwners } from "../../k0s/vip/probe.ts";
-import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
+import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import { runCommand } from "../network/hooks.ts";
 import { formatSubnet, isInSubnet, type LeaseRecord, type Neighbour } from "./model.ts";
 import { type LinkLease, listSubnetByDistance } from "./select.ts";
 
-const PARALLEL_PROBES = 16;
+const MAX_PINGS = 16;
 /** The number is arbitrary. No rule leads to this routing table except during a probe. */
 const PROBE_TABLE = "7443";
-/** The kernel's neighbour table holds 1024 entries. */
-const SWEEP_SIZE = 256;
-const SWEEP_WAIT_MS = 1_500;
-
-const neighboursSchema = z.array(z.object({ dst: z.string(), lladdr: z.string().optional() }));
+/** A sweep of this many addresses takes eight seconds, in which the lease watch does nothing else. */
+const SWEEP_SIZE = 8 * ARP_PACKETS_PER_SECOND;
 
 /** Returns the machines that respond to ARP for these addresses. */
 export async function probeNeighbours(
   host: Host,
   device: string,
   addresses: readonly string[],
+  options: { readonly own?: string; readonly requests?: number } = {},
 ): Promise<readonly Neighbour[]> {
-  const found: Neighbour[] = [];
-  for (let at = 0; at < addresses.length; at += PARALLEL_PROBES) {
-    const probes = addresses
-      .slice(at, at + PARALLEL_PROBES)
-      .map(async (address) => (await probeAddressOwners(host, { device, address }))?.map((mac) => ({ mac, address })));
-    found.push(...(await Promise.all(probes)).flatMap((owners) => owners ?? []));
-  }
-  return found;
+  // If the whole list queued for the ARP slots at once, every other probe of the daemon would wait for its end.
+  const limit = createConcurrencyLimiter(ARP_PACKETS_PER_SECOND);
+  const probes = addresses.map(async (address) => {
+    const owners = await limit(() => probeAddressOwners(host, { device, address, ...options }));
+    return (owners ?? []).map((mac) => ({ mac, address }));
+  });
+  return (await Promise.all(probes)).flat();
 }
+
+const isMember = ({ members }: LeaseRecord, { mac }: Neighbour): boolean => members.some((each) => each.mac === mac);
 
 /** Returns the recorded members that respond for one of these addresses. Only the MAC address identifies a member. */
 export async function probeMembers(
   host: Host,
-  { members }: LeaseRecord,
+  record: LeaseRecord,
   device: string,
   addresses: readonly string[],
 ): Promise<readonly Neighbour[]> {
-  const found = await probeNeighbours(host, device, addresses);
-  return found.filter(({ mac }) => members.some((member) => member.mac === mac));
+  return (await probeNeighbours(host, device, addresses)).filter((each) => isMember(record, each));
 }
 
 export const countSweeps = ({ prefix }: LinkLease): number => Math.ceil(2 ** (32 - Math.max(prefix, 16)) / SWEEP_SIZE);
 
 /**
- * Searches the new subnet for the members, which may all be waiting without their old addresses. The kernel sends the
- * ARP requests. In a large subnet, each `round` covers another part.
+ * Searches the new subnet for the members, which may all be waiting without their old addresses. Each `round` covers
+ * another part, with one request for each address.
  */
 export async function sweepForMembers(
   host: Host,
@@ -58,15 +56,17 @@ export async function sweepForMembers(
   const device = lease.link.name;
   const start = (round % countSweeps(lease)) * SWEEP_SIZE;
   const part = listSubnetByDistance(lease).slice(start, start + SWEEP_SIZE);
-  const stdin = part.map((address) => `neighbour replace ${address} dev ${device} use\n`).join("");
-  await host.exec({ argv: ["ip", "-force", "-batch", "-"], stdin, timeoutMs: 10_000 });
-  await host.clock.sleep(SWEEP_WAIT_MS);
-  const table = await host.exec({ argv: ["ip", "-j", "-4", "neighbour", "show", "dev", device], timeoutMs: 10_000 });
-  const candidates = (neighboursSchema.safeParse(parseJson(table.stdout)).data ?? []).flatMap(({ dst, lladdr }) =>
-    isInSubnet(lease, dst) && record.members.some(({ mac }) => mac === lladdr) ? dst : [],
+  const neighbours = await probeNeighbours(host, device, part, { own: lease.address, requests: 1 });
+  const found = neighbours.filter((each) => isMember(record, each));
+  // A member that responds at a second address, such as a virtual IP, may still have the one at which it is known.
+  const known = (record.kept?.members ?? []).flatMap(({ mac, address }) =>
+    isInSubnet(lease, address) &&
+    found.some((each) => each.mac === mac) &&
+    !found.some((each) => each.address === address)
+      ? address
+      : [],
   );
-  // An entry of the table may be stale.
-  return probeMembers(host, record, device, candidates);
+  return [...found, ...(await probeMembers(host, record, device, known))];
 }
 
 /**
@@ -86,13 +86,16 @@ export async function isOldSubnetRouted(
   await runCommand(host, ["ip", "rule", "flush", "table", PROBE_TABLE]);
   if (!(await runCommand(host, ["ip", "rule", "add", ...rule])).ok) return undefined;
   const targets = [record.gateway, record.address, ...record.members.map((member) => member.address)];
-  const pings = await Promise.all(
-    targets
-      .filter((target) => target !== undefined)
-      .slice(0, PARALLEL_PROBES)
-      .map((target) =>
-        host.exec({ argv: ["ping", "-n", "-q", "-c", "2", "-W", "1", "-I", address, target], timeoutMs: 10_000 }),
-      ),
+  const ping = (target: string) =>
+    host.exec({ argv: ["ping", "-n", "-q", "-c", "2", "-W", "1", "-I", address, target], timeoutMs: 10_000 });
+  // All pings go to the new router, whose MAC address the kernel requests once a second at most.
+  const pings = await withArpSlot(host, () =>
+    Promise.all(
+      targets
+        .filter((target) => target !== undefined)
+        .slice(0, MAX_PINGS)
+        .map(ping),
+    ),
   );
   for (const kind of ["rule", "route"]) await runCommand(host, ["ip", kind, "flush", "table", PROBE_TABLE]);
   if (pings.some(({ exitCode }) => exitCode === 0)) return true;

@@ -50,7 +50,7 @@ export function createMemberSweeper(host: Host): {
       if (host.clock.monotonicMs() < dueMs) return [];
       const found = await sweepForMembers(host, record, lease, round);
       const passes = (round + 1) / countSweeps(lease);
-      const pauseMs = Math.min((Number.isInteger(passes) ? passes : 1) * SWEEP_PAUSE_STEP_MS, MAX_SWEEP_PAUSE_MS);
+      const pauseMs = Number.isInteger(passes) ? Math.min(passes * SWEEP_PAUSE_STEP_MS, MAX_SWEEP_PAUSE_MS) : 0;
       last = { address: lease.address, round: round + 1, dueMs: host.clock.monotonicMs() + pauseMs };
       return found;
     },

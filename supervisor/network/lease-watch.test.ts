@@ -58,10 +58,11 @@ test("keeps the address after a power loss, while the other member is still wait
 test("follows the lease of a member, and does not take its virtual IP for one", async () => {
   const node = await createKeepingNode();
   node.site.neighbours["192.168.1.100"] = SITE_MACS.member;
-  await node.pollFor(30);
+  await node.pollFor(50);
+  expect(node.host.calls).toContainEqual(expect.stringMatching(/^exec arping .* 192\.168\.1\.100$/));
   expect((await node.readKept())?.members).toMatchObject([{ address: NEW_MEMBER }]);
   node.site.neighbours = { "192.168.1.13": SITE_MACS.member };
-  await node.pollFor(30);
+  await node.pollFor(90);
   expect((await node.readKept())?.members).toMatchObject([{ address: "192.168.1.13" }]);
 });
 
@@ -70,7 +71,7 @@ test("finds a member in a far part of a large subnet", async () => {
   node.replaceRouter();
   node.site.leasePrefix = 22;
   node.site.neighbours = { "192.168.3.250": SITE_MACS.member };
-  await node.pollFor(40);
+  await node.pollFor(320);
   expect(node.listAddresses()).toEqual(BOTH);
 });
 
@@ -132,10 +133,6 @@ describe("does not keep the address, and says why", () => {
     [
       "no other member of its cluster responds on eth0",
       ({ site }) => (site.neighbours = { [OLD_MEMBER]: SITE_MACS.stranger, [NEW_MEMBER]: SITE_MACS.stranger }),
-    ],
-    [
-      "no other member of its cluster responds on eth0",
-      ({ site }) => Object.assign(site, { neighbours: {}, staleNeighbours: site.neighbours }),
     ],
     ["probing eth0 failed", failProgram("ping")],
     ["probing eth0 failed", failProgram("arping")],

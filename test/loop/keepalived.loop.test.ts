@@ -228,7 +228,7 @@ describe("rotating the password, with the holder last", () => {
     const toNode = (label: string) => ({ label });
     const hook = createVipAnnounceHook(host, nodes.map(toNode), async ({ label: space }) => {
       const exec: typeof host.exec = ({ argv }) => inside(space, ...argv);
-      return holders().includes(space) && sendGratuitousArp({ exec }, "eth0", VIP);
+      return holders().includes(space) && sendGratuitousArp({ ...host, exec }, "eth0", VIP);
     });
     const rolloutStep = (space: string, remaining: readonly string[], work: () => Promise<unknown>) =>
       hook(toNode(space), remaining.map(toNode), work);

@@ -33,8 +33,6 @@ interface FakeSite {
   /** Maps the name of each other Node to its address. The API server does not respond while it is undefined. */
   nodes: Record<string, string> | undefined;
   areNodesReady: boolean;
-  /** The entries of the kernel's neighbour table whose machines have left. */
-  staleNeighbours: Record<string, string>;
   hostNetworkPods: readonly object[];
   readonly evicted: string[];
   readonly nftScripts: string[];
@@ -49,15 +47,13 @@ export function createLeasedNode(text: string, recorded: RecordedNodeIps = {}) {
     routed: [],
     nodes: { n2: OLD_MEMBER },
     areNodesReady: true,
-    staleNeighbours: {},
     hostNetworkPods: [],
     evicted: [],
     nftScripts: [],
   };
   const listAddresses = (): readonly string[] => site.addresses.map(({ address }) => address);
-  let swept: readonly string[] = [];
 
-  function runIp(argv: readonly string[], stdin: string): unknown {
+  function runIp(argv: readonly string[]): unknown {
     const [, object, verb, cidr = ""] = argv;
     const leases = site.addresses.filter(({ isLease }) => isLease);
     if (object === "address") {
@@ -65,9 +61,6 @@ export function createLeasedNode(text: string, recorded: RecordedNodeIps = {}) {
       const others = site.addresses.filter((own) => own.address !== address);
       setAddresses(verb === "delete" ? others : [...others, { address, isLease: false }]);
     }
-    if (argv.includes("-batch")) swept = stdin.match(/[\d.]{7,}/g) ?? [];
-    if (argv.includes("neighbour"))
-      return swept.map((dst) => ({ dst, lladdr: site.neighbours[dst] ?? site.staleNeighbours[dst] }));
     if (argv.includes("-4"))
       return leases.map(({ address }) => ({ dst: "default", dev: "eth0", gateway: address.replace(/\d+$/, "1") }));
     if (!argv.includes("addr")) return [];
@@ -96,7 +89,7 @@ export function createLeasedNode(text: string, recorded: RecordedNodeIps = {}) {
 
   const host = fakeHost({
     programs: {
-      ip: ({ argv, stdinText }) => JSON.stringify(runIp(argv, stdinText)),
+      ip: ({ argv }) => JSON.stringify(runIp(argv)),
       arping({ argv }) {
         const mac = site.neighbours[argv.at(-1) ?? ""];
         return mac === undefined ? "" : `Unicast reply from ${argv.at(-1)} [${mac.toUpperCase()}]  0.609ms\n`;
