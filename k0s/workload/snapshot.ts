@@ -40,8 +40,10 @@ export async function listAllPages<T>(
     const { status, body } = response.value;
     const page = parseJson(new TextDecoder().decode(body));
     const items = getValueAtPath(page, ["items"]);
-    if (status !== 200 || !Array.isArray(items)) return fail("kubernetes", `failed to list ${path}: status ${status}`);
-    summaries.push(...items.map((item) => summarize(item)));
+    // An empty list of metadata has `items: null`.
+    if (status !== 200 || !(items === null || Array.isArray(items)))
+      return fail("kubernetes", `failed to list ${path}: status ${status}`);
+    summaries.push(...(items ?? []).map((item) => summarize(item)));
     const next = getValueAtPath(page, ["metadata", "continue"]);
     if (typeof next !== "string" || next === "") return ok(summaries);
     query = `&continue=${encodeURIComponent(next)}`;
