@@ -121,6 +121,11 @@ export const DOCUMENT_FINDING_CODES = {
     sparesRunning: true,
     meaning: "a server has an IPv6 link-local address, which the node cannot reach",
   },
+  "shared-stack": {
+    severity: "error",
+    sparesRunning: true,
+    meaning: "a stack has the name of one that k0s applies, so k0s deletes its objects",
+  },
   unusable: { severity: "warning", meaning: "an address, a path or a chart is valid, but unlikely to work on a node" },
   "cluster-file": {
     severity: "error",

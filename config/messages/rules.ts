@@ -265,6 +265,12 @@ export const crossFieldValidationMessages = {
       `${range} routes ${what} into the tunnel, making it unreachable`,
       "narrow allowedIPs to the networks behind the peer",
     ),
+  sharedStack: (name: string): ValidationProblem =>
+    problem(
+      "shared-stack",
+      `k0s uses the stack name ${quoteUserText(name)} itself, and deletes this stack's objects when the leading controller changes`,
+      "add your own prefix to the name",
+    ),
   nodeRefuses: (range: string, what: string): ValidationProblem =>
     problem(
       "node-refuses",

@@ -77,3 +77,11 @@ test("accepts a missing namespace in a document that the node already runs", () 
   expect(findings).toEqual([]);
   expect(document?.manifests).toHaveLength(1);
 });
+
+test("refuses the stack name etcd, but only warns in a document that a node runs", () => {
+  const text = `${single}${stack("etcd", ["a.yaml", configMap("a")])}`;
+  const finding = { code: "shared-stack", path: "manifests[0].name" };
+  expect(parseDocument(text, { nowMs: 0 }).findings).toMatchObject([{ ...finding, severity: "error" }]);
+  const running = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+  expect(running).toMatchObject({ document: { role: "single" }, findings: [{ ...finding, severity: "warning" }] });
+});

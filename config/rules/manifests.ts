@@ -3,6 +3,7 @@ import { findManifestProblems } from "../kubernetes/manifest-problems.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { DocumentFieldPath } from "../path.ts";
+import { K0S_ETCD_STACK_NAME } from "../values/names.ts";
 import {
   definedEntriesWithIndex,
   checkMutuallyExclusiveFields,
@@ -16,7 +17,9 @@ export function validateManifests(context: ValidationRuleContext): void {
     context.report(["manifests"], crossFieldValidationMessages.notOnWorker("manifests"));
   }
   checkUniqueNames(context, ["manifests"], stacks, "stacks");
-  for (const [index, { files }] of definedEntriesWithIndex(stacks)) {
+  for (const [index, { name, files }] of definedEntriesWithIndex(stacks)) {
+    if (name === K0S_ETCD_STACK_NAME)
+      context.report(["manifests", index, "name"], crossFieldValidationMessages.sharedStack(name));
     const path = ["manifests", index, "files"];
     if (files?.length === 0) context.report(path, crossFieldValidationMessages.noFiles());
     checkUniqueNames(context, path, files, "files");

@@ -119,6 +119,12 @@ export const RESERVED_K0S_STACK_NAMES: readonly string[] = [
   "metrics",
 ];
 
+/**
+ * k0s up to 1.36 applies its EtcdMember CRD under this stack name, although it means `etcd-member`. It is not in the
+ * list above because a node may already run a stack of this name.
+ */
+export const K0S_ETCD_STACK_NAME = "etcd";
+
 /** Returns the known word that the user probably meant, or undefined if none is similar enough. */
 export function findClosestWord(word: string, known: readonly string[]): string | undefined {
   const sortParts = (text: string): string => text.toLowerCase().split(/\W+/).toSorted().join("+");

@@ -1,10 +1,10 @@
 /**
- * Selects the files of a backup that are passed to `k0s restore`. At each start k0s creates a directory for each of its
- * own manifest stacks and fills it a few seconds later. Its applier does not wait for that, and prunes every object of
- * a stack that it finds empty: the CNI, kube-proxy, CoreDNS and, on k0s 1.35, all add-ons. None of these directories
- * may therefore be empty when k0s starts on restored data.
+ * Selects the files of a backup that are passed to `k0s restore`. At each start, k0s before 1.36.5 creates a directory
+ * for each of its own manifest stacks and fills it a few seconds later. Its applier does not wait for that, and prunes
+ * every object of a stack that it finds empty: the CNI, kube-proxy, CoreDNS and, on k0s 1.35, all add-ons. None of these
+ * directories may therefore be empty when k0s starts on restored data.
  */
-import { RESERVED_K0S_STACK_NAMES } from "../../../config/values/names.ts";
+import { K0S_ETCD_STACK_NAME, RESERVED_K0S_STACK_NAMES } from "../../../config/values/names.ts";
 import { K0S_MANIFESTS_DIR } from "../../../k0s/paths.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Files } from "../../../lib/core/ports.ts";
@@ -62,9 +62,8 @@ export async function listUnknownManifestStacks(
   known: readonly string[],
 ): Promise<Result<readonly string[], AppError>> {
   const names = await listNames(files, K0S_MANIFESTS_DIR);
-  return names.ok
-    ? ok(names.value.filter((name) => !known.includes(name) && !RESERVED_K0S_STACK_NAMES.includes(name)))
-    : names;
+  const expected = new Set([...known, ...RESERVED_K0S_STACK_NAMES, K0S_ETCD_STACK_NAME]);
+  return names.ok ? ok(names.value.filter((name) => !expected.has(name))) : names;
 }
 
 /** Removes the stacks that an earlier installation left on a data disk. k0s must be stopped, or it deletes their objects. */
