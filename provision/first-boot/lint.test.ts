@@ -75,6 +75,18 @@ describe("first-boot checks", () => {
     expect(found).toEqual(["no-cgroup2", "memory", "k0s-version", "old-k0s", "range-overlap"]);
   });
 
+  test.each([
+    [false, "error"],
+    [true, "warning"],
+  ] as const)(
+    "when a restore is %p, another patch version of k0s in the document is a finding of severity %s",
+    (isRestore, severity) => {
+      const document = makeDocument({ kubernetes: { version: "v1.36.3+k0s.2" } });
+      const input = { document, facts: machineFacts(), probes: { responding: [] }, hasK0sRecord: false, isRestore };
+      expect(lintBootstrap(input)).toMatchObject([{ code: "k0s-version", severity }]);
+    },
+  );
+
   test("refuses existing k0s data unless an earlier attempt on this node created it", () => {
     const facts = machineFacts({ oldK0s: ["pki"] });
     expect(findingCodes(makeDocument(), facts)).toEqual(["old-k0s"]);

@@ -23,6 +23,7 @@ export interface BootstrapLintInput {
   readonly probes: NetworkConflictProbeResults;
   /** True if an earlier first-boot attempt on this node reached the k0s steps. */
   readonly hasK0sRecord: boolean;
+  readonly isRestore?: boolean;
 }
 
 const MIB = 1024 * 1024;
@@ -30,7 +31,7 @@ const MIB = 1024 * 1024;
 export function lintBootstrap(input: BootstrapLintInput): readonly Finding[] {
   const { document, facts } = input;
   return [
-    ...lintMachine(document, facts),
+    ...lintMachine(input),
     ...lintOldK0sData(input),
     ...lintRanges(document, facts),
     ...lintOverlayAllowedIps(document, facts, input.probes),
@@ -43,7 +44,7 @@ export function lintBootstrap(input: BootstrapLintInput): readonly Finding[] {
   ];
 }
 
-function lintMachine(document: Document, facts: MachineFacts): Finding[] {
+function lintMachine({ document, facts, isRestore }: BootstrapLintInput): Finding[] {
   const findings: Finding[] = [];
   if (!facts.hasCgroup2) {
     findings.push(
@@ -75,13 +76,17 @@ function lintMachine(document: Document, facts: MachineFacts): Finding[] {
   if (facts.k0sVersion === undefined) {
     findings.push(error("k0s-missing", "", "failed to get the k0s version from this image", "reinstall the image"));
   } else if (version !== undefined && version !== found) {
+    const message = `the document requires k0s '${version}', but this image contains ${found ?? ""}`;
+    // A restore has its own version rules, and a backup's document names the k0s of an earlier day.
     findings.push(
-      error(
-        "k0s-version",
-        "kubernetes.version",
-        `the document requires k0s '${version}', but this image contains ${found ?? ""}`,
-        "boot an image that contains that version",
-      ),
+      isRestore === true
+        ? warning("k0s-version", "kubernetes.version", message, "remove the field after the restore")
+        : error(
+            "k0s-version",
+            "kubernetes.version",
+            message,
+            "boot an image that contains that version, or remove the field",
+          ),
     );
   }
   if (found !== undefined && !k0sSupportsRegistryConfig(found) && (document.registries ?? []).length > 0) {

@@ -144,7 +144,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
     ...lintRole(document),
     ...(restored === undefined ? [] : [...lintRestore(document, restored), ...lintJoinOnRestore(document)]),
     ...lintLateSecrets(input),
-    ...lintBootstrap({ document, facts, probes, hasK0sRecord }),
+    ...lintBootstrap({ document, facts, probes, hasK0sRecord, isRestore: restored !== undefined }),
     ...lintNetworkInterfaces(document, facts),
     ...lintAgainstInstalledSystem(document, input.inventory),
     ...announceDatastoreCheck(document, storage),
