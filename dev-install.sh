@@ -32,7 +32,7 @@ dnsmasq:dnsmasq-base docker-registry:docker-registry dpkg:dpkg dpkg-deb:dpkg /li
 grub-editenv:grub-common grub-script-check:grub-common keepalived:keepalived nft:nftables ping:iputils-ping setfattr:attr
 shellcheck:shellcheck systemd-analyze:systemd systemd-escape:systemd tinyproxy:tinyproxy-bin unshare:util-linux
 ethtool:ethtool ipset:ipset iptables:iptables jq:jq /bin/kill:procps prometheus:prometheus promtool:prometheus
-restic:restic dhcpd:isc-dhcp-server socat:socat ssh:openssh-client sqlite3:sqlite3 unsquashfs:squashfs-tools wg:wireguard-tools
+dhcpd:isc-dhcp-server socat:socat ssh:openssh-client sqlite3:sqlite3 unsquashfs:squashfs-tools wg:wireguard-tools
 wireguard-go:wireguard-go zsh:zsh'
 
 # The tests under test/kubernetes need these conda-forge packages, because Debian does not package the API server.
@@ -42,7 +42,10 @@ kubernetes='kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16'
 kube_router=github.com/cloudnativelabs/kube-router/v2/cmd/kube-router@v2.10.0
 
 # The same test needs the containerd that k0s ships, because Debian's is too old to flush what it unpacks.
-containerd=github.com/containerd/containerd/v2/cmd/containerd@v2.3.3
+containerd=github.com/containerd/containerd/v2/cmd/containerd@v2.3.8
+
+# The tests of volume backups use the version of restic that the image has, which is newer than Debian 12's.
+restic=github.com/restic/restic/cmd/restic@v0.18.0
 
 # The tests under test/s3 need a real S3 server, which Debian does not package.
 s3='seaweedfs=4.18'
@@ -218,7 +221,7 @@ entries_for() {
     'Secure Boot tools') echo "$secure_boot_programs" ;;
     'network namespaces') echo ip:iproute2 ;;
     # These come from conda-forge or Go, or cannot be installed.
-    Kubernetes | kubectl | kube-proxy | kube-router | 'containerd 2' | etcd | 'S3 server' | 'Node 26') ;;
+    Kubernetes | kubectl | kube-proxy | kube-router | 'containerd 2' | restic | etcd | 'S3 server' | 'Node 26') ;;
     '' | checks | root | systemd | 'a real k0s'* | 'the stand-in' | *' beside the image bundle' | CORIUM_*) ;;
     *)
       for entry in $test_programs $image_programs $disk_test_programs $vm_test_programs; do

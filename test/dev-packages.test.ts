@@ -122,3 +122,9 @@ test("installing a package neither starts nor enables its daemon, and leaves no 
   expect(output).toContain("containerd\ndisable *\ndev: these packages are installed");
   expect(readdirSync(join(root, "run/systemd/system-preset"))).toEqual([]);
 });
+
+test("the tests build the version of restic that the image has", () => {
+  const read = (path: string): string => readFileSync(join(import.meta.dir, "..", path), "utf8");
+  const version = /^restic ([\d.]+)-/m.exec(read("iso/packages.lock"))?.[1];
+  expect(read("dev-install.sh")).toContain(`/cmd/restic@v${version}\n`);
+});

@@ -39,6 +39,11 @@ jobs:
         run: |
           micromamba create --yes --prefix /opt/toolchain --override-channels --channel conda-forge nodejs=26 gcc=16
           echo /opt/toolchain/bin >>"$GITHUB_PATH"
+      # ./dev builds kube-router, containerd and restic with Go.
+      - uses: actions/setup-go@v7
+        with:
+          go-version: "1.27"
+          cache: false
       # GitHub ends a job after six hours. This step ends earlier, so that the logs are still uploaded.
       - run: ./dev ${{ inputs.arguments }}
         timeout-minutes: 340

@@ -28,6 +28,10 @@ export const seaweedFsProgram = join(repository, "out/s3/bin/weed");
 /** The containerd of k0s's version, which `./dev test` builds if it can. */
 export const k0sContainerdProgram = join(repository, "out/containerd/containerd");
 
+/** The restic of the image's version, which `./dev test` builds if it can. */
+export const resticProgram = join(repository, "out/restic/restic");
+export const pathWithRestic = `${dirname(resticProgram)}:${process.env["PATH"] ?? ""}`;
+
 const PATH = `${pathWithKubernetesTools}:/usr/sbin:/sbin`;
 
 const BESIDE_BUNDLE = " beside the image bundle";
@@ -65,6 +69,7 @@ const customChecks: Readonly<Record<string, () => boolean>> = {
   "Node 26": () => existsSync(join(nodeJsBinDirectory, "node")),
   "S3 server": () => existsSync(seaweedFsProgram),
   "containerd 2": () => existsSync(k0sContainerdProgram),
+  restic: () => existsSync(resticProgram),
   "cgroup v2": () => findCgroup2Mount() !== undefined,
   "/dev/fuse": () => existsSync("/dev/fuse"),
   /** For container and VM tests. The runner sets this variable to the k0s that it has chosen. */

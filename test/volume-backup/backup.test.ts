@@ -8,6 +8,7 @@ import { listSnapshots, restoreSnapshot } from "../../restic/calls.ts";
 import type { ResticSnapshot } from "../../restic/model.ts";
 import { selectEmptyCopies } from "../../supervisor/volume-backup/model.ts";
 import { listReleasedRepositoryFiles, openReleasedStore } from "../released/fixtures.ts";
+import { resticProgram } from "../runner/needs.ts";
 import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { createVolumeNode, operator, removeTemporaryDisks, resticCommandOf } from "./node.ts";
 
@@ -33,7 +34,7 @@ test("keeps the newest paused copies, which plain age and restic can read", asyn
   const decrypt = ["-d", "-i", `${node.root}/key`, `${repository.replace("restic-", "password-")}.age`];
   const open = ["--no-cache", "-r", repository, "--password-command", `age ${decrypt.join(" ")}`];
   const select = ["latest", "--tag", "good,volume=pvc-1_shop_db"];
-  execFileSync("restic", [...open, "restore", ...select, "--target", `${node.root}/plain`]);
+  execFileSync(resticProgram, [...open, "restore", ...select, "--target", `${node.root}/plain`]);
   expect(readFileSync(`${node.root}/plain${node.pathOf("db")}/rows`, "utf8")).toBe("3");
   expect(JSON.stringify([commandLines, status])).not.toContain(String(execFileSync("age", decrypt)));
 });
@@ -70,7 +71,6 @@ test("restores the staged copy that bd874e8a added to that repository", async ()
   const key = must(await openReleasedStore("f788c7af").store.readKey("backupKey"));
   const [repository] = await node.openAll(key);
   const [{ id, path }] = must(await listSnapshots(node.host, repository!)) as [ResticSnapshot];
-  // The copy is sparse, but restic 0.14 cannot restore holes.
   const restored = must(await restoreSnapshot(node.host, repository!, { id, path }, `${node.root}/restored`));
   expect(await Bun.file(`${restored}/rows`).text()).toBe("at the pause");
 });

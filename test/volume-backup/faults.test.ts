@@ -8,6 +8,7 @@ import { ok } from "../../lib/core/result.ts";
 import type { ResticRepository } from "../../restic/model.ts";
 import { until } from "../../sandbox/until.ts";
 import { beginOperation } from "../../state/runner.ts";
+import { resticProgram } from "../runner/needs.ts";
 import { seededBytes, testSeed } from "../support/seed.ts";
 import { createVolumeNode, execReal, removeTemporaryDisks, resticCommandOf } from "./node.ts";
 
@@ -27,7 +28,7 @@ async function createNodeWithCopy(volumes: object = {}) {
 async function leaveLock(repository: ResticRepository | undefined, hostname?: string): Promise<void> {
   const { location = "", password } = repository ?? {};
   const wrapper = hostname ? ["unshare", "--uts", "sh", "-c", `hostname ${hostname} && exec "$@"`, "sh"] : [];
-  const child = Bun.spawn([...wrapper, "restic", "--no-cache", `--repo=${location}`, "backup", "--stdin"], {
+  const child = Bun.spawn([...wrapper, resticProgram, "--no-cache", `--repo=${location}`, "backup", "--stdin"], {
     env: { PATH: process.env["PATH"], RESTIC_PASSWORD: password?.reveal() },
     stdin: "pipe",
     stdout: "ignore",

@@ -19,17 +19,14 @@ import { orderSnapshots } from "../../supervisor/volume-backup/order.ts";
 import { listRepositories, openRepository } from "../../supervisor/volume-backup/repositories.ts";
 import { planVolumeTask, runVolumeTask } from "../../supervisor/volume-backup/run-task.ts";
 import { createVolumeBackupStatusReader } from "../../supervisor/volume-backup/status.ts";
+import { pathWithRestic } from "../runner/needs.ts";
 import { recordBaseline } from "../support/in-service.ts";
 import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { writeCheapKey } from "./cheap-key.ts";
 
-const real = createRealHost({ path: process.env["PATH"] ?? "" });
+const real = createRealHost({ path: pathWithRestic });
 export const operator = await generateBackupKeyPair();
-let resticProgram = "restic";
-/** Makes this process run another restic than the host's. */
-export const useRestic = (program: string): void => void (resticProgram = program);
-export const execReal: Exec = (request) =>
-  real.exec(request.argv[0] === "restic" ? { ...request, argv: request.argv.with(0, resticProgram) } : request);
+export const execReal: Exec = real.exec;
 
 export const resticCommandOf = ({ argv }: ExecRequest): string | undefined =>
   argv[0] === "restic" ? argv.slice(1).find((word) => !word.startsWith("-")) : undefined;

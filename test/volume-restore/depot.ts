@@ -13,6 +13,7 @@ import {
   repositoryDirectoryName,
   sourceTag,
 } from "../../supervisor/volume-backup/model.ts";
+import { pathWithRestic } from "../runner/needs.ts";
 import { SAMPLE_CLUSTER_CA } from "../support/restoring.ts";
 import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { writeCheapKey } from "../volume-backup/cheap-key.ts";
@@ -32,7 +33,8 @@ export const PASSWORD = "5e".repeat(32);
 export const CLUSTER_ID = computeClusterId(SAMPLE_CLUSTER_CA);
 export const OPERATOR = await generateBackupKeyPair();
 
-export const shell = (script: string): Promise<string> => runProgramOrThrow(["sh", "-ec", script]);
+export const shell = (script: string): Promise<string> =>
+  runProgramOrThrow(["env", `PATH=${pathWithRestic}`, "sh", "-ec", script]);
 const repositoryName = (node: string): string => `${node}-0123456789ab`;
 export const repositoryPath = (node: string): string =>
   `${DESTINATION}/${repositoryDirectoryName(repositoryName(node))}`;

@@ -12,6 +12,7 @@ import { readRestoreRecord, writeRestoreRecord } from "../../state/restored.ts";
 import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { VOLUME_RESTORE_UNIT, runVolumeRestoreJob } from "../../supervisor/volume-restore/operation.ts";
 import { activeFakeUnit } from "../stories/story-node.ts";
+import { pathWithRestic } from "../runner/needs.ts";
 import { fakeApi } from "../support/fake-api.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { k0sOf } from "../support/fake-k0s.ts";
@@ -55,7 +56,7 @@ export const renderDocument = (name: string, s3?: object): string =>
     },
   });
 
-const real = createRealHost();
+const real = createRealHost({ path: pathWithRestic });
 export const workstation = fakeHost({ nowMs: Date.now() });
 await runCctl(workstation, ["pki", "init"]);
 workstation.put(

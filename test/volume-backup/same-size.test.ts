@@ -1,15 +1,11 @@
 // budget: 300 s
-/** Uses the image's restic, because that of Debian 12 cannot restore sparse files. No node is started. */
+// needs: root, restic
 import { afterAll, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
-import { buildContainerNodeRootfs } from "../../sandbox/container/image.ts";
-import { chooseTestK0s } from "../../sandbox/container/k0s.ts";
 import { seededBytes } from "../support/seed.ts";
-import { createVolumeNode, removeTemporaryDisks, useRestic } from "./node.ts";
+import { createVolumeNode, removeTemporaryDisks } from "./node.ts";
 import { restoreMachine } from "./restore.ts";
 
-const image = process.env["CORIUM_CONTAINER_ROOT"] ?? (await buildContainerNodeRootfs(chooseTestK0s()));
-useRestic(`${image}/usr/bin/restic`);
 afterAll(removeTemporaryDisks);
 
 const shell = (cwd: string, script: string): string => String(execFileSync("sh", ["-ec", script], { cwd }));
