@@ -56,7 +56,7 @@ export const kubernetesSchema = z
         description:
           "The k0s version that the image must contain at first boot. Later upgrades change the version. Default: the image's version.",
         rule: "vX.Y.Z+k0s.N; a node refuses the document if its image has a different version",
-        examples: ["v1.36.4+k0s.1"],
+        examples: ["v1.36.8+k0s.0"],
       }),
     encryptSecrets: switchSchema.meta({
       class: "safe",

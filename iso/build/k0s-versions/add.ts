@@ -82,7 +82,7 @@ const formatJson = (value: unknown): string =>
 export function addK0sVersion(options: AddK0sOptions): readonly string[] {
   const { version, repository } = options;
   if (minorOfK0sRelease(version) === undefined)
-    throw new BuildError(`${version}: expected the tag of a k0s release, such as v1.36.4+k0s.1`);
+    throw new BuildError(`${version}: expected the tag of a k0s release, such as v1.36.8+k0s.0`);
   const readJson = (path: string): unknown => JSON.parse(readFileSync(join(repository, path), "utf8"));
   const hashes = fetchChecksums(options);
   const lock = addToLock(k0sLockSchema.parse(readJson(LOCK_PATH)), options, hashes);

@@ -106,9 +106,11 @@ export const SCHEMA_RULES: Readonly<Record<string, PlainMap>> = {
             dualStack: {
               required: ["IPv6podCIDR", "IPv6serviceCIDR"],
               properties: {
+                // The limit stays while the lock has a k0s that enforces it, because a node may run or roll back to one.
                 IPv6serviceCIDR: {
                   pattern: "/(10[89]|1[12][0-9])$",
-                  "x-hint": "a range of /108 or a smaller one, e.g. fd00:10:96::/108",
+                  "x-hint":
+                    "a range of /108 or a smaller one, e.g. fd00:10:96::/108; only k0s 1.36.6 and later accept a larger one",
                 },
               },
             },

@@ -35,7 +35,6 @@ function cidrFamily(cidr: string): number {
   const version = isIP(address);
   return more === undefined && /^\d+$/.test(bits) && Number(bits) <= (version === 4 ? 32 : 128) ? version : 0;
 }
-const prefix = (cidr: string): number => Number(cidr.split("/")[1]);
 
 function validateApi(spec: unknown): Problems {
   const found: string[] = [];
@@ -66,8 +65,6 @@ function validateCidrs(network: unknown, featureGates: string): Problems {
   if (found.length === 0) {
     if (cidrFamily(pods) !== cidrFamily(services))
       found.push(invalid("podCIDR", pods, "podCIDR and serviceCIDR must be both IPv4 or IPv6"));
-    if (cidrFamily(services) === 6 && prefix(services) > 108)
-      found.push(invalid("serviceCIDR", services, "IPv6 service CIDR prefix must be <= 108"));
     if (!isDual && cidrFamily(pods) === 6 && !/(?:^|,)IPv6SingleStack=true/.test(featureGates))
       found.push(
         invalid("podCIDR", pods, "feature gate IPv6SingleStack must be explicitly enabled to use IPv6 single stack"),
@@ -79,8 +76,6 @@ function validateCidrs(network: unknown, featureGates: string): Problems {
     const path = `dualStack.${name}`;
     if (cidrFamily(value) === 0) found.push(invalid(path, value, "invalid CIDR address"));
     else if (cidrFamily(value) === 4) found.push(invalid(path, value, "must be an IPv6 CIDR, not IPv4"));
-    else if (name === "IPv6serviceCIDR" && prefix(value) < 108)
-      found.push(invalid(path, value, "IPv6 service CIDR prefix must be <= 108"));
   }
   for (const [name, value] of [
     ["podCIDR", pods],

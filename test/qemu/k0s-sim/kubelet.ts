@@ -82,7 +82,7 @@ function status(options: SimKubeletOptions, name: string): unknown {
       { type: "Hostname", address: name },
     ],
     nodeInfo: {
-      kubeletVersion: "v1.36.4+k0s-sim",
+      kubeletVersion: "v1.36.8+k0s-sim",
       osImage: SIM_BANNER,
       machineID: machineId(),
       bootID: readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim(),

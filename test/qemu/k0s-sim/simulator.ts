@@ -6,7 +6,7 @@
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-export const SIM_VERSION = "v1.36.4+k0s.1-sim";
+export const SIM_VERSION = "v1.36.8+k0s.0-sim";
 export const SIM_BANNER = "k0s-sim: a stand-in for k0s in tests, this is not Kubernetes";
 
 /** An error that the simulator prints as `Error: …` before it exits with 1, as k0s does. */
