@@ -13,9 +13,10 @@ const OLDEST_NODE = own.engines.node.replace(">=", "");
 
 /**
  * The launcher is a separate file, because an old Node.js would fail on the bundle's syntax before it could print the
- * version error.
+ * version error. It also turns off Node's own warnings, because 26.10 calls the cipher of backups experimental.
  */
 const LAUNCHER = `#!/usr/bin/env node
+process.removeAllListeners("warning");
 if (process.versions.node.localeCompare("${OLDEST_NODE}", "en", { numeric: true }) >= 0) import("./standalone.main.js");
 else {
   console.error("cctl: requires Node ${OLDEST_NODE} or later, but found " + process.version + " (" + process.execPath + ")");

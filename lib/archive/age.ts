@@ -12,7 +12,6 @@ import { type AppError, fail } from "../core/app-error.ts";
 import { type ByteStream, type SizedStream, StreamError } from "../core/byte-stream.ts";
 import { ok, type Result } from "../core/result.ts";
 import { Secret } from "../core/secret.ts";
-import { createChaChaCipher, type CipherDirection, POLY1305_TAG_BYTES } from "./chacha.ts";
 import { ByteReader } from "./stream.ts";
 
 /**
@@ -26,6 +25,7 @@ const LENGTH_STANZA = "corium/length";
 const MAX_HEADER_BYTES = 64 * 1024;
 const NONCE_BYTES = 16;
 const CHUNK_BYTES = 64 * 1024;
+const POLY1305_TAG_BYTES = 16;
 /**
  * WebCrypto runs on other threads. Chunks are batched because awaiting each one separately would cost more than the
  * cipher itself.
@@ -223,11 +223,17 @@ async function unwrapFileKey(
  * the stream.
  */
 async function* runCipher(
-  direction: CipherDirection,
+  direction: "encrypt" | "decrypt",
   { fileKey, nonce }: PayloadKey,
   reader: ByteReader,
 ): AsyncIterable<Uint8Array | number> {
-  const cipher = await createChaChaCipher(direction, hkdfSync("sha256", fileKey, nonce, "payload", 32));
+  const name = "ChaCha20-Poly1305";
+  const secret = hkdfSync("sha256", fileKey, nonce, "payload", 32);
+  const key = await crypto.subtle.importKey("raw-secret" as "raw", secret, name, false, [direction]);
+  const cipher = (iv: Buffer<ArrayBuffer>, chunk: Uint8Array<ArrayBuffer>): Promise<Uint8Array | undefined> => {
+    const output = crypto.subtle[direction]({ name, iv }, key, chunk).then((bytes) => new Uint8Array(bytes));
+    return direction === "encrypt" ? output : output.catch(() => undefined);
+  };
   const step = direction === "encrypt" ? CHUNK_BYTES : CHUNK_BYTES + POLY1305_TAG_BYTES;
   for (let count = 0, isLast = false; !isLast;) {
     const start = reader.position;
