@@ -129,7 +129,7 @@ function documentField(field: DocumentField, fields: readonly DocumentField[]): 
   return {
     pattern: field.pattern,
     kind: describeKind(field.shape),
-    description: formatFieldDescription(field),
+    description: field.description ?? "",
     isRequired: field.isRequired,
     ...(field.default === undefined ? {} : { default: field.default }),
     ...(field.rule === undefined ? {} : { rule: field.rule }),
@@ -139,18 +139,11 @@ function documentField(field: DocumentField, fields: readonly DocumentField[]): 
     fields: childFields.map(({ pattern, isRequired, ...meta }) => ({
       name: pattern.slice(prefix.length),
       isRequired,
-      description: formatFieldDescription(meta),
+      description: meta.description ?? "",
     })),
     class: field.class,
   };
 }
-
-/** Returns a field's description, followed by a note if the field is not implemented yet. */
-export const formatFieldDescription = ({
-  description = "",
-  notYet,
-}: Pick<FieldMeta, "description" | "notYet">): string =>
-  notYet === undefined ? description : `${description} Not implemented yet: ${notYet}.`;
 
 /** These words are the released values of `kind` in `corium explain --output json`. */
 function describeKind(shape: SchemaShape): string {

@@ -1,7 +1,6 @@
 import * as z from "zod";
 import { clusterFileOutlineSchema } from "./cluster/schema.ts";
 import { getValueAtPath } from "./path.ts";
-import { formatFieldDescription } from "./explain.ts";
 import { documentSchema } from "./schema/root.ts";
 import { type FieldMeta, getFieldMeta, type DocumentFieldSchemaMeta } from "./schema/meta.ts";
 
@@ -114,7 +113,6 @@ const CUSTOM_KEYWORDS = Object.keys({
   refusesNull: 0,
   acceptsNull: 0,
   rule: 0,
-  notYet: 0,
 } satisfies Record<keyof DocumentFieldSchemaMeta, 0>);
 
 /**
@@ -124,7 +122,7 @@ const CUSTOM_KEYWORDS = Object.keys({
 function describeRule(schema: Record<string, unknown>): void {
   const { rule, description } = schema as FieldMeta;
   if (description !== undefined)
-    schema["description"] = formatFieldDescription(schema) + (rule === undefined ? "" : ` Rule: ${rule}.`);
+    schema["description"] = (schema["description"] ?? "") + (rule === undefined ? "" : ` Rule: ${rule}.`);
   for (const keyword of CUSTOM_KEYWORDS) delete schema[keyword];
 }
 

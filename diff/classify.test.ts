@@ -54,7 +54,6 @@ const full = {
   raid: [entry],
   luks: [entry],
   disks: [entry],
-  zfs: [entry],
   wireguard: [entry],
   registries: [entry],
   install: { disk: "/dev/vda", wipe: false },

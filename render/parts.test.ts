@@ -55,7 +55,7 @@ test("every field that may change in service is rendered by some part", () => {
     }
   };
   const changeableFields = findDocumentFieldPatterns(
-    ({ class: changeClass, notYet }) => (changeClass === "safe" || changeClass === "guarded") && !notYet,
+    ({ class: changeClass }) => changeClass === "safe" || changeClass === "guarded",
   );
   const unrendered = changeableFields
     .filter((pattern) => !changeableFields.some((parent) => /^[.[]/.test(pattern.replace(parent, ""))))

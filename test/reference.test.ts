@@ -32,7 +32,6 @@ addons: [{name: a, chart: oci://r.example/a}]
 disks: [{name: a, device: /dev/disk/by-id/a}]
 raid: [{name: a, level: 1, devices: [/dev/disk/by-id/b, /dev/disk/by-id/c]}]
 luks: [{name: a, device: /dev/disk/by-id/d}]
-zfs: [{name: a, vdevs: [{devices: [/dev/disk/by-id/e]}]}]
 links: [{name: bond0, bond: {members: [eno1]}, routes: [{to: 192.0.2.0/24}]}]
 dns: {search: [example.net]}
 time: {servers: [ntp.example.net]}
@@ -113,7 +112,7 @@ describe("every field of the schema", () => {
     const example = (pattern: string): unknown => blocks.find((block) => block.pattern === pattern)?.examples[0];
     const whole = Object.fromEntries(blocks.map(({ pattern }) => [pattern, example(pattern)]));
     const text = JSON.stringify({ ...whole, role: "controller+worker" });
-    expect(parseDocument(text, { nowMs: 0 }).findings.map(({ code }) => code)).toEqual(["not-yet"]);
+    expect(parseDocument(text, { nowMs: 0 }).findings.map(({ code }) => code)).toEqual([]);
     const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
     expect(Object.keys(document ?? {}).length).toBe(blocks.length);
   });

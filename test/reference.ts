@@ -16,7 +16,6 @@ import { API_TAGS, getRouteTag } from "./openapi/tags.ts";
 import { explainAllFields, type FieldDocumentation } from "../config/explain.ts";
 import { DOCUMENT_FINDING_CODES } from "../config/messages/codes.ts";
 import { PLANNING_FINDING_CODES } from "../provision/machine/finding-codes.ts";
-import { UNSUPPORTED_STORAGE_SECTIONS } from "../provision/storage/plan.ts";
 import { FIELD_CHANGE_EFFECT_DESCRIPTIONS, formatFieldType } from "../offline/explain-text.ts";
 import { renderChecksPage } from "./reference-checks.ts";
 import { renderPortsPage } from "./reference-ports.ts";
@@ -41,8 +40,6 @@ function documentPage(): string {
   const all = explainAllFields();
   const roots = all.filter(({ pattern }) => !pattern.includes(".") && !pattern.includes("[]"));
   const sections = roots.map((root) => {
-    if (UNSUPPORTED_STORAGE_SECTIONS.some((name) => name === root.pattern))
-      return `## ${root.pattern}\n\n${root.description}`;
     const below = all.filter(
       ({ pattern }) => pattern.startsWith(`${root.pattern}.`) || pattern.startsWith(`${root.pattern}[]`),
     );
@@ -141,9 +138,6 @@ avoids. The names, addresses, serial numbers, keys and certificates are made up.
 The [document reference](../reference/document.md) describes each field. ${GENERATED_NOTICE}
 
 ${markdownTable(["document", "situation", "role", "blocks", "lines"], buildExampleTableRows())}
-
-A node refuses a block that its release does not implement with the [finding](../reference/findings.md) \`not-in-release\`,
-before it changes anything. In this release that applies to ${UNSUPPORTED_STORAGE_SECTIONS.map((kind) => `\`${kind}\``).join(", ")}.
 
 ## Cluster files
 

@@ -14,7 +14,7 @@ const NAMED_LISTS: ReadonlyMap<string, readonly string[]> = new Map([
   ...["addons", "manifests", "manifests[].files", "images", "backupStore.senders"].map(
     (list) => [list, ["name"]] as const,
   ),
-  ...["raid", "luks", "disks", "zfs", "wireguard"].map((list) => [list, ["name"]] as const),
+  ...["raid", "luks", "disks", "wireguard"].map((list) => [list, ["name"]] as const),
   ["links", ["name", "match"]],
   ["registries", ["host"]],
 ] as (readonly [string, readonly string[]])[]);

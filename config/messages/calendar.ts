@@ -20,7 +20,7 @@ export const onCalendarErrorMessages = {
 export const SCHEDULE_ZONE_NOTE = "in UTC unless it names a zone, as in Sun 04:00 America/Los_Angeles";
 
 export const scheduleHints = {
-  examples: `e.g. daily or Mon..Fri 22:30 (systemd.time(7)); a schedule is ${SCHEDULE_ZONE_NOTE}`,
+  examples: `e.g. daily or Mon..Fri 22:30 (systemd.time(7), not cron); a schedule is ${SCHEDULE_ZONE_NOTE}`,
   write: (schedule: string): string => `write ${quoteUserText(schedule)}; a schedule is ${SCHEDULE_ZONE_NOTE}`,
   timeZoneKey:
     "a node's clock is always in UTC; put the zone in upgrades.schedule or backup.schedule, as in Sun 04:00 America/Los_Angeles",

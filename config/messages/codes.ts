@@ -60,7 +60,7 @@ export const DOCUMENT_FINDING_CODES = {
     sparesRunning: true,
     meaning: "the program that receives the value treats it as a comment",
   },
-  "not-yet": { severity: "error", sparesRunning: true, meaning: "this release does not implement the setting yet" },
+  "not-yet": { severity: "error", sparesRunning: true, meaning: "the setting is not supported" },
   "more-problems": {
     severity: "warning",
     meaning: "further findings were omitted; this is an error if any of them is an error",

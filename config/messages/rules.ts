@@ -163,8 +163,6 @@ export const crossFieldValidationMessages = {
       "keepalived treats a password that starts with # or ! as a comment",
       "start the password with a letter or digit",
     ),
-  notYet: (what: string): ValidationProblem =>
-    problem("not-yet", what, "use another tool for this until a release implements it"),
   overlap: (what: string, range: string, other: string, otherRange: string): ValidationProblem =>
     problem("conflict", `${what} ${range} overlaps ${other} ${otherRange}`, "change one of the two ranges"),
   addressInRange: (address: string, other: string, range: string): ValidationProblem =>

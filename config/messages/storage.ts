@@ -11,10 +11,8 @@ export const storageValidationMessages = {
     problem("conflict", "mountPoint cannot be used with filesystem none", "remove mountPoint, or choose ext4 or xfs"),
   fewMembers: (level: number, min: number, got: number): ValidationProblem =>
     problem("value", `RAID ${level} needs at least ${min} devices, got ${got}`, "add disks, or choose another level"),
-  fewInVdev: (type: string, min: number, got: number): ValidationProblem =>
-    problem("value", `a ${type} needs at least ${min} devices, got ${got}`, "add disks, or choose another type"),
-  noVdevs: (): ValidationProblem =>
-    problem("value", "a pool needs at least one vdev", "e.g. vdevs: [{type: mirror, devices: […]}]"),
+  noZfs: (): ValidationProblem =>
+    problem("not-yet", "ZFS is not supported", "remove the zfs block, and use raid and luks instead"),
   systemArray: (name: string): ValidationProblem =>
     problem(
       "conflict",

@@ -86,20 +86,12 @@ export const invalidValueMessages = {
       `${quoteUserText(text)} is not a valid name`,
       "use up to 32 letters, digits, _ and -, starting with a letter or digit",
     ),
-  datasetName: (text: string): ValidationProblem =>
-    problem(
-      "value",
-      `${quoteUserText(text)} is not a valid dataset name`,
-      "use a path relative to the pool: letters, digits, _ - . and :, with / between parts, and no @ or #",
-    ),
   repositoryName: (text: string): ValidationProblem =>
     problem(
       "value",
       `${quoteUserText(text)} is not a valid repository name`,
       "use letters, digits, dots, _ and -, starting with a letter or digit",
     ),
-  poolName: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is reserved by zpool`, "add your own prefix to the name"),
   interfaceName: (text: string): ValidationProblem =>
     problem(
       "value",
@@ -181,12 +173,6 @@ export const invalidValueMessages = {
     problem("value", `not an OnCalendar expression: ${why}`, scheduleHints.examples),
   window: (start: string): ValidationProblem =>
     problem("value", "a schedule is a start time, not a window", scheduleHints.write(start)),
-  cron: (calendar: string | undefined): ValidationProblem =>
-    problem(
-      "value",
-      "expected a systemd OnCalendar expression, got cron syntax",
-      calendar === undefined ? scheduleHints.examples : scheduleHints.write(calendar),
-    ),
   wildcardPath: (): ValidationProblem =>
     problem(
       "unusable",

@@ -20,7 +20,6 @@ import { validateManifests } from "./manifests.ts";
 import { validateMountPoints } from "./mounts.ts";
 import { checkNetworkKernelArgs } from "./network-args.ts";
 import { checkNodeAddresses, checkNodeLabels, checkNodeTaints } from "./node.ts";
-import { checkUnimplementedFields } from "./not-implemented.ts";
 import { validateProxyConfig, validateRegistriesConfig, validateUpsConfig } from "./outbound.ts";
 import { validateRaidConfig } from "./raid.ts";
 import { checkIpRangeOverlaps, validateVipOutsideRanges, checkNodeAddressesOutsideRanges } from "./ranges.ts";
@@ -34,7 +33,7 @@ import { validateWireguardAllowedIps } from "./tunnel.ts";
 import { validateUpgradesConfig } from "./upgrades.ts";
 import { validateVolumeBackupConfig } from "./volume-backup.ts";
 import { validateWireguardConfig } from "./wireguard.ts";
-import { validateZfsConfig } from "./zfs.ts";
+import { refuseZfsPools } from "./zfs.ts";
 
 /** Lists all cross-field validation rules. Their order decides the order of findings at the same position. */
 export const VALIDATION_RULES: readonly ValidationRule[] = [
@@ -49,7 +48,6 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   validateBackupStoreConfig,
   validateUpgradesConfig,
   checkScheduleWindows,
-  checkUnimplementedFields,
   validateJoinConfig,
   validateApiConfig,
   validateProxyConfig,
@@ -72,7 +70,7 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   validateRaidConfig,
   validateLuksConfig,
   checkKubeletDataEncrypted,
-  validateZfsConfig,
+  refuseZfsPools,
   validateNoDiskUsedTwice,
   validateMountPoints,
   requireVolumesPathBesideMount,

@@ -67,7 +67,7 @@ const isWiped = ({ draft }: ValidationRuleContext, { path }: DiskClaim): boolean
   getValueAtPath(draft, [...path.slice(0, path[0] === "install" ? 1 : 2), "wipe"]) === true;
 
 function collectClaims(context: ValidationRuleContext): readonly DiskClaim[] {
-  const { install, disks, raid, luks, zfs } = context.draft;
+  const { install, disks, raid, luks } = context.draft;
   const list = (path: DocumentFieldPath, devices: readonly unknown[] | undefined): readonly DiskClaim[] =>
     definedEntriesWithIndex(devices).map(([index, device]) => ({
       path: [...path, index],
@@ -84,11 +84,6 @@ function collectClaims(context: ValidationRuleContext): readonly DiskClaim[] {
       ...list(["raid", index, "spares"], array.spares),
     ]),
     ...definedEntriesWithIndex(luks).flatMap(([index, volume]) => one(["luks", index, "device"], volume.device)),
-    ...definedEntriesWithIndex(zfs).flatMap(([index, pool]) =>
-      definedEntriesWithIndex(pool.vdevs).flatMap(([at, vdev]) =>
-        list(["zfs", index, "vdevs", at, "devices"], vdev.devices),
-      ),
-    ),
   ];
   return all.filter(({ path }) => context.isValidAt(path));
 }

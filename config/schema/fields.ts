@@ -1,7 +1,6 @@
 import * as z from "zod";
 import { FINGERPRINT_PATTERN, isFingerprint } from "../../lib/core/node-address.ts";
 import { findOnCalendarProblem, findWindowStart } from "../values/calendar.ts";
-import { cronToOnCalendar, looksLikeCron } from "../values/cron.ts";
 import { parseDuration } from "../values/duration.ts";
 import { parseIp } from "../values/ip.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
@@ -105,8 +104,7 @@ export const onCalendarSchema = checkedStringSchema((value) => {
   const why = findOnCalendarProblem(value);
   if (why === undefined) return undefined;
   const start = findWindowStart(value);
-  if (start !== undefined) return invalidValueMessages.window(start);
-  return looksLikeCron(value) ? invalidValueMessages.cron(cronToOnCalendar(value)) : invalidValueMessages.calendar(why);
+  return start === undefined ? invalidValueMessages.calendar(why) : invalidValueMessages.window(start);
 });
 
 export const httpsUrlSchema = checkedStringSchema(

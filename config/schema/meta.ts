@@ -38,8 +38,6 @@ export interface DocumentFieldSchemaMeta {
   acceptsNull?: true;
   /** Describes the constraint that a value must meet in addition to its type. */
   rule?: string;
-  /** Explains why the field has no effect in this release. `validate` prints this text as an error. */
-  notYet?: string;
 }
 
 declare module "zod" {

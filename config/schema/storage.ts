@@ -9,7 +9,7 @@ import type { ValidationProblem } from "../messages/codes.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { RESERVED_STATE_DIR_ENTRIES } from "../../lib/core/paths.ts";
 import { isStorageName } from "../values/names.ts";
-import { nonEmptyStringSchema, freeFormMapSchema, secretSourceSchema, checkedStringSchema } from "./fields.ts";
+import { nonEmptyStringSchema, secretSourceSchema, checkedStringSchema } from "./fields.ts";
 import { normalizeDiskSize, parseSize, SIZE_PATTERN } from "../values/size.ts";
 
 const DEVICE_PATH_MESSAGES: Readonly<Record<DevicePathProblem, (path: string) => ValidationProblem>> = {
@@ -150,7 +150,7 @@ function fitsUnitName(path: string): boolean {
   return escaped.length + ".mount".length <= 255 && path.split("/").every((part) => Buffer.byteLength(part) <= 255);
 }
 
-export function findMountPointProblem(value: string): ValidationProblem | undefined {
+function findMountPointProblem(value: string): ValidationProblem | undefined {
   if (!isNormalizedPath(value) && value !== "/") return invalidValueMessages.mountPath(value);
   if (!/^\/(?:var|srv|mnt|opt)\/./.test(value)) return invalidValueMessages.mountPlace(value);
   // systemd strips a trailing space from a setting but not from the unit name, and refuses a mount unit if the two
@@ -257,70 +257,14 @@ export const luksSchema = z
     ],
   });
 
-const poolName = checkedStringSchema((value) => {
-  if (/^(?:mirror|raidz|draid|spare|log)/.test(value)) return invalidValueMessages.poolName(value);
-  return isStorageName(value) ? undefined : invalidValueMessages.storageName(value);
-}, NAME_FORM).meta({
-  class: "immutable",
-  description: "Name of the pool.",
-  rule: "letters, digits, _ and -; must be unique, and must not start with a word that zpool reserves",
-  examples: ["tank"],
-});
-
 export const zfsSchema = z
-  .array(
-    z.strictObject({
-      name: poolName,
-      vdevs: z
-        .array(
-          z.strictObject({
-            type: z
-              .enum(["stripe", "mirror", "raidz", "raidz2", "raidz3"])
-              .default("stripe")
-              .meta({ description: "Layout of the vdev.", examples: ["mirror"] }),
-            devices: z.array(device).meta({
-              isSet: true,
-              description: "Disks in the vdev.",
-              rule: "at least 1 disk for stripe, 2 for mirror and raidz, 3 for raidz2, and 4 for raidz3",
-              examples: [diskList(["0008", "0009"])],
-            }),
-          }),
-        )
-        .meta({
-          class: "immutable",
-          isSet: true,
-          description: "The vdevs that make up the pool.",
-          rule: "at least one vdev",
-          examples: [[{ type: "mirror", devices: diskList(["0008", "0009"]) }]],
-        }),
-      mountPoint,
-      options: freeFormMapSchema
-        .default({})
-        .meta({ class: "immutable", description: "Pool properties.", examples: [{ ashift: 12 }] }),
-      filesystemOptions: freeFormMapSchema.default({}).meta({
-        class: "immutable",
-        description: "Properties of the pool's root filesystem.",
-        examples: [{ compression: "zstd" }],
-      }),
-      datasets: z
-        .array(freeFormMapSchema)
-        .default([])
-        .meta({
-          class: "immutable",
-          description: "Additional datasets in the pool.",
-          examples: [[{ name: "backups", quota: "500G" }]],
-        }),
-      wipe,
-    }),
-  )
+  .array(z.unknown())
   .default([])
   .meta({
-    entry: "immutable",
-    description: "ZFS pools.",
-    notYet: "this release has no ZFS, and its nodes refuse pools",
-    examples: [
-      [{ name: "tank", vdevs: [{ type: "mirror", devices: diskList(["0008", "0009"]) }], mountPoint: "/srv/tank" }],
-    ],
+    class: "immutable",
+    description: "ZFS is not supported; use `raid` and `luks`.",
+    rule: "must be empty",
+    examples: [[]],
   });
 
 export const installBlockSchema = z

@@ -3,7 +3,6 @@ import * as z from "zod";
 import { documentSchema } from "./root.ts";
 import { DOCUMENT_FIELDS, buildFieldTable, findDocumentFieldPatterns, SECRET_FIELD_PATTERNS } from "./table.ts";
 import { findFieldSchema } from "./walk.ts";
-import { UNSUPPORTED_STORAGE_SECTIONS } from "../../provision/storage/plan.ts";
 import { isSecretFieldPath } from "../path.ts";
 
 const tableOf = (field: z.ZodType) => buildFieldTable(z.strictObject({ node: z.strictObject({ field }) }));
@@ -27,12 +26,6 @@ test("every secret source belongs to a hidden field whose value messages never s
   const secret = sources.filter((pattern) => pattern !== "api.operatorCAFrom");
   expect(secret).toEqual(SECRET_FIELD_PATTERNS.map((pattern) => `${pattern}From`));
   expect(SECRET_FIELD_PATTERNS.filter((pattern) => !isSecretFieldPath(pattern.split(".")))).toEqual([]);
-});
-
-test("a node refuses exactly the lists that the schema marks as not implemented", () => {
-  expect(findDocumentFieldPatterns(({ notYet, shape }) => notYet !== undefined && shape.kind === "list")).toEqual(
-    UNSUPPORTED_STORAGE_SECTIONS,
-  );
 });
 
 test("finds each field by its pattern, and nothing for other patterns", () => {

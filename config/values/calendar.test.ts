@@ -2,7 +2,6 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import * as fc from "fast-check";
 import { testSeed } from "../../test/support/seed.ts";
 import { findOnCalendarProblem, isOnCalendarExpression } from "./calendar.ts";
-import { cronToOnCalendar, looksLikeCron } from "./cron.ts";
 import { testNeeding } from "../../test/runner/needs.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -111,28 +110,5 @@ describe("OnCalendar", () => {
     // The sample must contain plenty of both valid and invalid expressions.
     expect(refused.size).toBeGreaterThan(200);
     expect(generated.length - refused.size).toBeGreaterThan(200);
-  });
-});
-
-describe("cron", () => {
-  test.each([
-    ["0 3 * * *", "03:00"],
-    ["30 2 * * 0", "Sun 02:30"],
-    ["0 22 * * 1-5", "Mon..Fri 22:00"],
-    ["*/5 * * * *", "*:00/5"],
-    ["0 4 1 * *", "*-*-01 04:00"],
-    ["0 4 1 jan,jul *", "*-01,07-01 04:00"],
-    ["15 1 * * sat,sun", "Sat,Sun 01:15"],
-    ["@weekly", "Sun 00:00"],
-  ])("converts %p to %p", (cron, calendar) => {
-    expect(looksLikeCron(cron)).toBe(true);
-    expect(cronToOnCalendar(cron)).toBe(calendar);
-    expect(isOnCalendarExpression(calendar)).toBe(true);
-  });
-
-  test("returns undefined for a cron schedule that OnCalendar cannot express", () => {
-    expect(cronToOnCalendar("@reboot")).toBeUndefined();
-    expect(cronToOnCalendar("0 0 13 * 5")).toBeUndefined();
-    expect(cronToOnCalendar("0 0 L * *")).toBeUndefined();
   });
 });

@@ -20,7 +20,7 @@ export function isDnsName(text: string): boolean {
   );
 }
 
-/** Checks the name of a disk, RAID array, encrypted volume or ZFS pool. */
+/** Checks the name of a disk, RAID array or encrypted volume. */
 export const isStorageName = (text: string): boolean => text.length <= 32 && /^[A-Za-z0-9][A-Za-z0-9_-]*$/.test(text);
 
 /**

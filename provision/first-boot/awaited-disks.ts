@@ -21,7 +21,7 @@ const listInstallRefs = ({ install }: Document): DeviceRefField[] =>
   });
 
 const listPhysicalDataRefs = (document: Document): DeviceRefField[] =>
-  listDataDeviceRefs({ ...document, zfs: [] }).filter(
+  listDataDeviceRefs(document).filter(
     ({ device }) => typeof device !== "string" || parseRaidArrayName(device) === undefined,
   );
 

@@ -6,7 +6,7 @@ import { resolveDiskRef } from "../../disks/select.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 
-export type DataStorageSections = Partial<Pick<Document, "disks" | "raid" | "luks" | "zfs">>;
+export type DataStorageSections = Partial<Pick<Document, "disks" | "raid" | "luks">>;
 
 /**
  * Refuses a data device that resolves to an installation target. The first boot would otherwise detect the conflict
@@ -38,7 +38,7 @@ export interface DeviceRefField {
 }
 
 export function listDataDeviceRefs(document: DataStorageSections): readonly DeviceRefField[] {
-  const { disks = [], raid = [], luks = [], zfs = [] } = document;
+  const { disks = [], raid = [], luks = [] } = document;
   const list = (path: string, devices: readonly DeviceRef[]) =>
     devices.map((device, index) => ({ path: `${path}[${index}]`, device }));
   return [
@@ -50,8 +50,5 @@ export function listDataDeviceRefs(document: DataStorageSections): readonly Devi
       })),
     ),
     ...luks.map(({ device }, index) => ({ path: `luks[${index}].device`, device })),
-    ...zfs.flatMap(({ vdevs }, index) =>
-      vdevs.flatMap(({ devices }, vdev) => list(`zfs[${index}].vdevs[${vdev}].devices`, devices)),
-    ),
   ];
 }

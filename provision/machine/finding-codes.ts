@@ -186,10 +186,6 @@ export const PLANNING_FINDING_CODES = {
     meaning: "the disk contains a Corium installation",
     hint: "to erase that installation and its data and reinstall, set wipe: true and use --wipe-own",
   },
-  "not-in-release": {
-    meaning: "this image does not include a feature that the document uses",
-    hint: "remove that section from the document, or install a release that includes the feature",
-  },
   "no-recovery-key": {
     meaning: "install.encrypt is set, but nobody would receive the recovery key",
     hint: "run `cctl luks recovery-system NODE`, install at the console, or set backup.recipients",

@@ -24,7 +24,7 @@ import { hasUnfinishedWipe } from "./ownership.ts";
 export type StorageStep = DiskStep | RaidStep | LuksStep;
 
 export interface StoragePlanInput {
-  readonly document: Pick<Document, "role" | "disks" | "raid" | "luks" | "zfs">;
+  readonly document: Pick<Document, "role" | "disks" | "raid" | "luks">;
   readonly inventory: DiskInventory;
   readonly owned: readonly OwnedStorage[];
   readonly intents: readonly StepIntent[];

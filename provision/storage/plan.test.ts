@@ -185,15 +185,6 @@ describe("planStorage", () => {
     expect(warning).toMatchObject({ severity: "warning", code: "kernel-name", hint: "use /dev/disk/by-id/virtio-A" });
   });
 
-  test("refuses zfs because this image does not include it", () => {
-    const document = makeStorageDocument({
-      zfs: [{ name: "tank", vdevs: [], options: {}, filesystemOptions: {}, datasets: [], wipe: false }],
-    });
-    expect(errors(plan(getRecordedInventory("blank-pair"), { document }))).toEqual([
-      "not-in-release zfs: this image does not include ZFS (neither the kernel module nor the tools)",
-    ]);
-  });
-
   test("refuses a disk that could not be read", () => {
     const inventory = { ...getRecordedInventory("blank-pair"), unknown: ["/dev/vdb: blkid was killed by SIGSEGV"] };
     expect(errors(plan(inventory))[0]).toStartWith("unreadable raid[0].devices[0]");

@@ -61,7 +61,6 @@ export function planStorage(originalInput: StoragePlanInput): StoragePlan {
   const stale = findStaleMounts(written, mounts);
   const claims = parts.flatMap((part) => part.claims);
   const findings = [
-    ...lintUnsupportedSections(document),
     ...lintMountPointsEmpty(input),
     ...lintStaleK0sMounts(stale, hasK0sRecord),
     ...parts.flatMap((part) => part.findings),
@@ -114,19 +113,6 @@ function lintDuplicateUuids(parts: readonly StorageEntryPlan[], inventory: DiskI
 }
 
 const hasUuid = ({ signatures }: Disk, uuid: string): boolean => signatures.some((each) => each.uuid === uuid);
-
-/** The document sections that are parsed and validated, but that no step implements yet. */
-export const UNSUPPORTED_STORAGE_SECTIONS = ["zfs"] as const;
-
-function lintUnsupportedSections(document: StoragePlanInput["document"]): Finding[] {
-  return UNSUPPORTED_STORAGE_SECTIONS.filter((kind) => document[kind].length > 0).map((kind) => ({
-    severity: "error",
-    code: "not-in-release",
-    path: kind,
-    message: "this image does not include ZFS (neither the kernel module nor the tools)",
-    hint: "remove the zfs block, and use raid and luks instead",
-  }));
-}
 
 /** The mount step also refuses a mount point that is not empty, but by then disks have already been wiped. */
 function lintMountPointsEmpty({ document, hidden = new Map() }: StoragePlanInput): Finding[] {

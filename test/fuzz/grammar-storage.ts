@@ -1,4 +1,4 @@
-/** Generates the blocks of a valid document that select disks: install, disks, raid, luks and zfs. */
+/** Generates the blocks of a valid document that select disks: install, disks, raid and luks. */
 import {
   chance,
   freeFormMap,
@@ -72,30 +72,12 @@ export function storage(generator: GeneratorState): PlainMap {
     return { name: name(), device: device(generator), ...unlock, ...mounted(generator) };
   };
   const onArray = bare === undefined ? [] : [{ name: name(), device: "/dev/md/bare", ...mounted(generator) }];
-  const pool = (): PlainMap => {
-    const [type, minimum] = pickRandom(generator.draw, [
-      ["stripe", 1],
-      ["mirror", 2],
-      ["raidz", 2],
-      ["raidz2", 3],
-    ]) as [string, number];
-    return {
-      name: name(),
-      vdevs: [{ type, devices: Array.from({ length: minimum }, () => device(generator)) }],
-      mountPoint: unique(generator, "/srv/z"),
-      ...maybe(generator, "options", () => ({ ashift: 12 })),
-      ...maybe(generator, "filesystemOptions", () => freeFormMap(generator, 2)),
-      ...maybe(generator, "datasets", () => [{ name: "a" }]),
-      ...maybe(generator, "wipe", () => false),
-    };
-  };
   return {
     ...seldom(generator, "disks", () =>
       list(generator, 2, () => ({ name: name(), device: device(generator), ...mounted(generator) })),
     ),
     ...(raid.length === 0 && bare === undefined ? {} : { raid: [...raid, ...(bare ?? [])] }),
     ...seldom(generator, "luks", () => [...list(generator, 2, volume), ...onArray]),
-    ...seldom(generator, "zfs", () => list(generator, 2, pool)),
     ...seldom(generator, "install", () => ({
       disk: device(generator),
       ...maybe(generator, "mirror", () => device(generator)),

@@ -40,9 +40,9 @@ export function getRecordedInventory(name: string): DiskInventory {
 }
 
 export function makeStorageDocument(
-  parts: Partial<Pick<Document, "role" | "disks" | "raid" | "luks" | "zfs">>,
-): Pick<Document, "role" | "disks" | "raid" | "luks" | "zfs"> {
-  return { role: "single", disks: [], raid: [], luks: [], zfs: [], ...parts };
+  parts: Partial<Pick<Document, "role" | "disks" | "raid" | "luks">>,
+): Pick<Document, "role" | "disks" | "raid" | "luks"> {
+  return { role: "single", disks: [], raid: [], luks: [], ...parts };
 }
 
 export const makeRaid1Spec = (overrides: Partial<RaidSpec> = {}): RaidSpec => ({

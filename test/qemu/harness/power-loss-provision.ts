@@ -34,7 +34,7 @@ export interface ReplayedMachineDisks {
 
 export async function checkInterruptedProvision(
   { system, data }: ReplayedMachineDisks,
-  document: Pick<Document, "role" | "disks" | "raid" | "luks" | "zfs">,
+  document: Pick<Document, "role" | "disks" | "raid" | "luks">,
   directory: string,
 ): Promise<InterruptedProvisionCheck> {
   const state = viewSystemPartition(system, "state");
