@@ -1,6 +1,6 @@
 import { clusterFileOutlineSchema } from "./cluster/schema.ts";
 import { findClosestWord } from "./values/names.ts";
-import { type FieldClass, type FieldMeta, getFieldMeta } from "./schema/meta.ts";
+import { type FieldClass, getFieldMeta } from "./schema/meta.ts";
 import { type DocumentField, DOCUMENT_FIELDS } from "./schema/table.ts";
 import { getSchemaShape, listSchemaFields, type SchemaShape } from "./schema/walk.ts";
 

@@ -4,6 +4,7 @@ import * as fc from "fast-check";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { formatFinding } from "../lib/core/finding.ts";
+import { decodeLossily } from "../lib/core/text.ts";
 import { parseDocument } from "./load.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -102,7 +103,7 @@ function applyTypo(text: string, { kind, at, text: added, length }: Typo): strin
   }
 }
 
-function check(text: string | Uint8Array): string {
+function check(text: string): string {
   const { findings, document } = parseDocument(text, { file: "n.yaml", nowMs });
   expect(document === undefined).toBe(findings.some(({ severity }) => severity === "error"));
   for (const { line, column, message } of findings) {
@@ -120,7 +121,7 @@ describe("any text", () => {
       { numRuns: 400 },
     );
     await fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => void check(bytes)),
+      fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => void check(decodeLossily(bytes))),
       { numRuns: 300 },
     );
   });

@@ -3,7 +3,7 @@ import type { Finding } from "../lib/core/finding.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument, type ParsedDocument } from "./load.ts";
 
 const nowMs = Date.UTC(2027, 0, 1);
-const parse = (text: string | Uint8Array): ParsedDocument => parseDocument(text, { file: "n.yaml", nowMs });
+const parse = (text: string): ParsedDocument => parseDocument(text, { file: "n.yaml", nowMs });
 const errors = (text: string): readonly Finding[] =>
   parse(text).findings.filter(({ severity }) => severity === "error");
 const warnings = (text: string): readonly Finding[] =>
@@ -43,12 +43,9 @@ k0s: {patch: {spec: {api: {<<: [{port: 1}, 2]}}}}
     expect(finding.message).toContain("tab");
   });
 
-  test("CRLF and a byte order mark are read, UTF-16 is refused with a hint", () => {
+  test("CRLF and a byte order mark are read", () => {
     const { document } = parse("\ufeff#cloud-config\r\ncorium:\r\n  role: single\r\n  node:\r\n    name: a\r\n");
     expect(document?.node.name).toBe("a");
-    const utf16 = new Uint8Array([0xff, 0xfe, ...Buffer.from("role: single\n", "utf16le")]);
-    expect(only(parse(utf16).findings).hint).toContain("UTF-8");
-    expect(only(parse(Buffer.from("role: single\n", "utf16le")).findings).hint).toContain("UTF-8");
   });
 
   test("explains what is missing in a cloud-config without a corium block", () => {

@@ -77,9 +77,9 @@ const recentAppliedDocuments = createRecentValuesCache<ParsedDocument>(MAX_CACHE
  * Parses and validates a document, standalone or inside a cloud-config. It does not access the network, disk or clock.
  * Callers share the result, so they must not change it.
  */
-export function parseDocument(text: string | Uint8Array, options: ParseDocumentOptions): ParsedDocument {
+export function parseDocument(text: string, options: ParseDocumentOptions): ParsedDocument {
   const parse = (): ParsedDocument => withVolumeBackupDecision(decodeAndValidate(text, options));
-  const isKept = Number.isNaN(options.nowMs) && typeof text === "string" && text.length <= MAX_CACHED_CHARS;
+  const isKept = Number.isNaN(options.nowMs) && text.length <= MAX_CACHED_CHARS;
   return isKept ? recentAppliedDocuments(`${JSON.stringify(options)}\n${text}`, parse) : parse();
 }
 
@@ -117,7 +117,7 @@ function checkShape(read: DecodedYaml, isRunning: boolean): CheckedShape {
 /** A new document is validated several times, each time with a later clock, which only the rules read. */
 const checkNewShape = createWeakCache((read: DecodedYaml) => checkShape(read, false));
 
-function decodeAndValidate(text: string | Uint8Array, options: ParseDocumentOptions): ParsedDocument {
+function decodeAndValidate(text: string, options: ParseDocumentOptions): ParsedDocument {
   const read = decodeYamlDocument(text, ROOT_KEYS);
   const { decoded, problems, value } = Number.isNaN(options.nowMs) ? checkShape(read, true) : checkNewShape(read);
   const positionOf = (path: string): TextPosition | undefined => {

@@ -3,7 +3,7 @@ import { parseClusterFile, type ParsedClusterFile } from "../config/cluster/load
 import { checkDocumentOffline } from "./check-document.ts";
 
 export const checkClusterFileOffline = (
-  text: string | Uint8Array,
+  text: string,
   options: { readonly file: string; readonly nowMs: number; readonly defersErrors?: boolean },
 ): ParsedClusterFile =>
   parseClusterFile(text, options, (document, nowMs) => checkDocumentOffline(document, { ...options, nowMs }));

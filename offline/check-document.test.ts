@@ -91,7 +91,7 @@ describe("a patch that k0s would drop or refuse", () => {
     writeFileSync(file, text);
     const output = { validate: "", render: "" };
     const io = {
-      readStdin: async () => "",
+      readStdin: async () => Buffer.from(""),
       env: {},
       isTerminal: false,
       columns: 80,

@@ -10,7 +10,7 @@ import type { TextPosition } from "../config/yaml/yaml.ts";
 import type { Finding } from "../lib/core/finding.ts";
 
 export function checkDocumentOffline(
-  text: string | Uint8Array,
+  text: string,
   options: { readonly file: string; readonly nowMs: number },
 ): ParsedDocument {
   const parsed = parseDocument(text, { ...options, k0sVersions: listedK0sVersions });

@@ -13,11 +13,11 @@ import {
   secretFilePath,
   SECRETS_SUBDIRECTORY_NAME,
 } from "../config/secrets/secret-files.ts";
-import { findUnfilledSecret } from "../config/secrets/unfilled-secret.ts";
+import { findEncryption, findUnfilledSecret } from "../config/secrets/unfilled-secret.ts";
 import { decodeYamlDocument } from "../config/yaml/yaml.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { Files } from "../lib/core/ports.ts";
-import { decodeUserText } from "../lib/core/text.ts";
+import { decodeLossily, decodeUserText, NOT_UTF8 } from "../lib/core/text.ts";
 
 type FileReader = Pick<Files, "read">;
 
@@ -27,7 +27,7 @@ type FileProblem = readonly [written: string, problem: ValidationProblem];
 /** `directory` is undefined for standard input, which has no `secrets/` and finds charts in the working directory. */
 export async function checkLocalFiles(
   files: FileReader,
-  source: string | Uint8Array,
+  source: string,
   documents: readonly Document[],
   directory: string | undefined,
 ): Promise<readonly Finding[]> {
@@ -79,7 +79,11 @@ async function checkSecrets(
       problems.push([secretFilePath(name), problem("value", message, "keep only what is secret in that file")]);
     }
     if (!read.ok) continue;
-    const text = decodeUserText(read.value);
+    const text = decodeLossily(read.value);
+    if (!decodeUserText(read.value).ok && findEncryption(text) === undefined) {
+      problems.push([secretFilePath(name), problem("encoding", `${path}: ${NOT_UTF8.message}`, NOT_UTF8.hint)]);
+      continue;
+    }
     const content = isSecretContentField(field) ? checkSecretContent(field, path, text) : undefined;
     const unfilled = findUnfilledSecret(text);
     if (content?.ok === false)

@@ -1,7 +1,7 @@
 /** Reads a chart archive, and finds the faults for which Helm refuses it on every cluster. */
 import { posix } from "node:path";
 import { createGunzip } from "node:zlib";
-import { parseForeignYaml } from "../config/yaml/foreign-yaml.ts";
+import { parseForeignYamlFile } from "../config/yaml/foreign-yaml.ts";
 import { quoteUserText } from "../config/messages/codes.ts";
 import { getValueAtPath } from "../config/path.ts";
 import { collectStream, pipeThroughZlib, streamFromChunks } from "../lib/archive/stream.ts";
@@ -67,8 +67,8 @@ export async function inspectChart(bytes: Uint8Array): Promise<Result<ChartMetad
   return ok({ version, kubeVersion });
 }
 
-const parseMetadata = (bytes: Uint8Array = new Uint8Array()): Result<unknown, string> =>
-  parseForeignYaml(bytes, { ignoresLaterDocuments: true });
+const parseMetadata = (bytes: Uint8Array | undefined): Result<unknown, string> =>
+  parseForeignYamlFile(bytes, { ignoresLaterDocuments: true });
 
 /** Throws if the archive is damaged. */
 async function readContents(bytes: Uint8Array): Promise<Result<ChartContents, ChartFault>> {

@@ -13,9 +13,7 @@ import { checkDocumentOffline } from "./check-document.ts";
 import { checkLocalFiles } from "./check-local-files.ts";
 import { createRealFiles } from "../lib/host/files.ts";
 import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } from "./offline-arguments.ts";
-import { unwrapUserData } from "../config/sources/user-data.ts";
-import { readBinaryStdin } from "../lib/files/read-stdin.ts";
-import { decodeUserText, detectTextEncoding } from "../lib/core/text.ts";
+import { decodeDocumentFile } from "../config/sources/document-text.ts";
 
 const VALIDATE_SPEC: OfflineCommandSpec = {
   name: "validate",
@@ -123,7 +121,7 @@ export async function loadAndCheckDocument(
   const name = file === "-" ? "standard input" : file;
   let bytes: Uint8Array;
   try {
-    bytes = file === "-" ? await readBinaryStdin(io) : await readFileCapped(file);
+    bytes = file === "-" ? await io.readStdin() : await readFileCapped(file);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : "unreadable";
     return {
@@ -131,19 +129,8 @@ export async function loadAndCheckDocument(
       omitted: 0,
     };
   }
-  const plain = unwrapUserData(bytes);
-  if (!plain.ok) return { findings: [{ severity: "error", path: "", ...plain.error, file: name }], omitted: 0 };
-  const content = file === "-" ? decodeUserText(plain.value) : plain.value;
-  const options = { file: name, nowMs: Date.now() };
-  // UTF-8 and oversized files stay bytes, so that the parser reports invalid bytes and the size.
-  if (typeof content === "string" || content.length > MAX_FILE_BYTES || detectTextEncoding(content) === "utf-8")
-    return check(content, options);
-  const text = decodeUserText(content);
-  const checked = await check(text, options);
-  // Only cctl reads a cluster file, so its encoding does not matter.
-  if (isClusterFile(text)) return checked;
-  const warning: Finding = { severity: "warning", path: "", ...yamlErrorMessages.utf16(), file: name };
-  return { ...checked, findings: [warning, ...checked.findings] };
+  const text = decodeDocumentFile(bytes, name);
+  return text.ok ? check(text.value, { file: name, nowMs: Date.now() }) : { findings: text.error, omitted: 0 };
 }
 
 /**

@@ -23,7 +23,7 @@ async function run(
   const io: CommandIo = {
     out: (text) => (out += text),
     err: (text) => (err += text),
-    readStdin: () => Promise.resolve(stdin),
+    readStdin: async () => Buffer.from(stdin),
     env: {},
     isTerminal: false,
     columns: 80,
@@ -58,14 +58,7 @@ describe("corium validate", () => {
     expect((await run(validateCommand, ["--help"])).out).toContain("-f, --file FILE");
   });
 
-  test("reads a UTF-16 file, and warns that a node cannot read it from seed media", async () => {
-    const { status, out } = await run(validateCommand, [
-      file("utf16.yaml", Buffer.from("\ufeffrole: single\r\n", "utf16le")),
-    ]);
-    expect([status, out]).toEqual([0, expect.stringContaining("warning: the file is UTF-16")]);
-  });
-
-  test("reads a UTF-16 cluster file without a warning, because no node reads it", async () => {
+  test("reads a UTF-16 cluster file without a warning", async () => {
     const text = "\ufeffmachines: [{ name: a, role: single, address: 192.0.2.11 }]\r\n";
     const { status, out } = await run(validateCommand, [file("cluster.yaml", Buffer.from(text, "utf16le"))]);
     expect([status, out]).toEqual([0, expect.not.stringContaining("warning")]);
@@ -119,10 +112,15 @@ describe("corium validate", () => {
 
   test("reports a missing file, a directory, an oversized file and a non-UTF-8 file as invalid", async () => {
     const huge = file("huge.yaml", new Uint8Array(3 * 1024 * 1024).fill(0x20));
-    const utf16 = file("utf16.yaml", new Uint8Array([0xff, 0xfe, 0x72, 0x00]));
-    const { status, out } = await run(validateCommand, [join(directory, "gone.yaml"), directory, huge, utf16]);
+    const latin1 = file("latin1.yaml", Buffer.from("role: single # café\n", "latin1"));
+    const { status, out } = await run(validateCommand, [join(directory, "gone.yaml"), directory, huge, latin1]);
     expect(status).toBe(1);
-    for (const part of ["file not found", "is a directory, not a file", "larger than 1 MiB", "UTF-8"])
+    for (const part of [
+      "file not found",
+      "is a directory, not a file",
+      "larger than 1 MiB",
+      "latin1.yaml:1:19: error: the file is not UTF-8",
+    ])
       expect(out).toContain(part);
   });
 

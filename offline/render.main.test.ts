@@ -20,7 +20,7 @@ async function run(command: CliCommandHandler, argv: readonly string[], stdin = 
   const io: CommandIo = {
     out: (text) => void (output.out += text),
     err: (text) => void (output.err += text),
-    readStdin: async () => stdin,
+    readStdin: async () => Buffer.from(stdin),
     env: {},
     isTerminal: false,
     columns: 80,

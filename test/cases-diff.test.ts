@@ -20,7 +20,7 @@ const diff = async (testCase: DiffCase): Promise<object> => {
   const io: CommandIo = {
     out: (text) => void (output.out += text),
     err: (text) => void (output.err += text),
-    readStdin: async () => "",
+    readStdin: async () => Buffer.from(""),
     env: {},
     isTerminal: false,
     columns: 80,

@@ -40,7 +40,7 @@ async function run(
   const io: CommandIo = {
     out: (text) => (out += text),
     err: (text) => (err += text),
-    readStdin: () => Promise.resolve(""),
+    readStdin: async () => Buffer.from(""),
     env: {},
     isTerminal: false,
     columns: 80,

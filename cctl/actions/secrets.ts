@@ -15,11 +15,11 @@ import {
 import { findEncryption, findUnfilledSecret } from "../../config/secrets/unfilled-secret.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
+import { decodeLossily, decodeUserText, NOT_UTF8 } from "../../lib/core/text.ts";
 import type { ErrorBody } from "../../api/wire.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { DocumentFile } from "../cli/document-file.ts";
-import { readUserText } from "../store/user-text.ts";
 import { selectChartFilesToSend } from "../cli/chart-files.ts";
 import { askYesNo } from "../shell/confirmation-prompt.ts";
 import { isUnknownBodyField } from "../client/too-old.ts";
@@ -96,7 +96,7 @@ export async function readSecretFileToSend(
   file: string,
   label: string,
 ): Promise<Result<string, AppError>> {
-  const read = await readUserText(files, file, { maxBytes: MAX_SECRET_BYTES });
+  const read = await files.read(file, { maxBytes: MAX_SECRET_BYTES });
   if (!read.ok) {
     const reasonsByCode: Readonly<Record<string, string>> = {
       ENOENT: "file not found",
@@ -108,16 +108,17 @@ export async function readSecretFileToSend(
       hint: "FILE must be the path of a file that contains the secret, not the secret itself",
     });
   }
-  const unfilled = findUnfilledSecret(read.value);
-  if (read.value.includes("\uFFFD") || findEncryption(read.value) !== undefined) {
-    const message = `${label}: the file ${unfilled?.reason ?? "is not text"}; nothing was sent`;
-    return fail("secret", message, unfilled && { hint: unfilled.hint });
-  }
+  const encryption = findEncryption(decodeLossily(read.value));
+  if (encryption !== undefined)
+    return fail("secret", `${label}: the file ${encryption.reason}; nothing was sent`, { hint: encryption.hint });
+  const text = decodeUserText(read.value);
+  if (!text.ok) return fail("secret", `${label}: ${NOT_UTF8.message}; nothing was sent`, { hint: NOT_UTF8.hint });
+  const unfilled = findUnfilledSecret(text.value);
   if (unfilled !== undefined)
     io.err(`cctl: warning: ${label}: the secret ${unfilled.reason}\n  hint: ${unfilled.hint}\n`);
-  const problem = validateSecretFile(name, read.value);
+  const problem = validateSecretFile(name, text.value);
   return problem === undefined
-    ? ok(read.value)
+    ? text
     : { ok: false, error: { ...problem, message: `${problem.message}; nothing was sent` } };
 }
 
@@ -152,8 +153,8 @@ export function openSuppliedSecrets(context: CctlContext, { explicit, directory 
 async function readAdjacentSecret(context: CctlContext, name: string, path: string): ReturnType<ReadSecret> {
   const stats = await context.files.stat(path);
   if (!stats.ok || stats.value === null) return stats.ok ? ok(undefined) : stats;
-  const text = await readUserText(context.files, path, { maxBytes: MAX_ENCRYPTED_BYTES });
-  const encryption = text.ok ? findEncryption(text.value) : undefined;
+  const read = await context.files.read(path, { maxBytes: MAX_ENCRYPTED_BYTES });
+  const encryption = read.ok ? findEncryption(decodeLossily(read.value)) : undefined;
   if (encryption === undefined) return readSecretFileToSend(context, name, path, path);
   context.io.err(
     `cctl: warning: ${path} ${encryption.reason}, so it is neither compared nor sent\n  hint: pass it decrypted with --secret ${name}=FILE\n`,

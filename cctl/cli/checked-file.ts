@@ -1,12 +1,9 @@
 /** Reads a document or a cluster file for a command, and reports what validation finds in it. */
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
-import { yamlErrorMessages } from "../../config/messages/decode.ts";
-import { unwrapUserData } from "../../config/sources/user-data.ts";
+import { decodeDocumentFile } from "../../config/sources/document-text.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { readBinaryStdin } from "../../lib/files/read-stdin.ts";
 import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { decodeUserText, detectTextEncoding, isValidUtf8 } from "../../lib/core/text.ts";
 import { MAX_USER_TEXT_BYTES } from "../store/user-text.ts";
 import type { CctlContext } from "./context.ts";
 
@@ -23,8 +20,6 @@ interface FileCheck<T> {
 
 /** Matches a field whose value was hidden for display. The placeholder ends with the field's own name. */
 const HIDDEN_VALUE = /\b(\w{1,40})"?: ?[^\s,]{0,2048}?<secret:([^>\s]{1,300}\.\1)>/;
-/** Matches a line in which the decoder has replaced a byte outside a comment. */
-const GARBLED_VALUE = /^(?:(?!(?:^|\s)#).)*\ufffd/;
 
 /** Reads a file (`-` for standard input) and checks it. Warnings are printed, and errors are returned. */
 export async function readCheckedFile<T>(
@@ -33,9 +28,7 @@ export async function readCheckedFile<T>(
   { checksExpiry, consequence, check }: FileCheck<T>,
 ): Promise<Result<{ readonly text: string; readonly value: T }, AppError>> {
   const read =
-    path === "-"
-      ? ok(await readBinaryStdin(context.io))
-      : await context.files.read(path, { maxBytes: MAX_USER_TEXT_BYTES });
+    path === "-" ? ok(await context.io.readStdin()) : await context.files.read(path, { maxBytes: MAX_USER_TEXT_BYTES });
   if (!read.ok) return fail("document", `failed to read ${path}`, { cause: read.error });
   const file = path === "-" ? "standard input" : path;
   const nowMs = checksExpiry ? context.clock.nowMs() : NOW_MS_FOR_APPLIED_DOCUMENT;
@@ -43,12 +36,9 @@ export async function readCheckedFile<T>(
     fail("document", `${file} is invalid; ${consequence}`, {
       details: problems.flatMap((finding) => formatFinding(finding).split("\n")),
     });
-  const plain = unwrapUserData(read.value);
-  if (!plain.ok) return refuse([{ severity: "error", path: "", ...plain.error, file }]);
-  const text = decodeUserText(plain.value);
-  const garbled = text.split("\n").findIndex((line) => GARBLED_VALUE.test(line));
-  if (garbled >= 0 && detectTextEncoding(plain.value) === "utf-8" && !isValidUtf8(plain.value))
-    return refuse([{ severity: "error", path: "", ...yamlErrorMessages.notUtf8(), file, line: garbled + 1 }]);
+  const decoded = decodeDocumentFile(read.value, file);
+  if (!decoded.ok) return refuse(decoded.error);
+  const text = decoded.value;
   const hidden = text.split("\n").flatMap((line, at) => {
     const field = line.includes("<secret:") && !/^\s*#/.test(line) ? HIDDEN_VALUE.exec(line)?.[2] : undefined;
     return field === undefined ? [] : `${file}:${at + 1}: ${field}`;

@@ -3,7 +3,7 @@
  * are never passed in argv.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { Result } from "../../lib/core/result.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { retireKeysOrWarn } from "../actions/recovery-key.ts";
 import { readStoredRecoveryKeys } from "../actions/stored-recovery-keys.ts";
@@ -12,6 +12,7 @@ import { saveRecoveryKey } from "../store/recovery-keys.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
+import { readStdinText } from "../store/user-text.ts";
 import { formatEscapedLines } from "../output/printable.ts";
 import { type ChangeOutcome, changeNode, withoutQuestion } from "../shell/change.ts";
 import { describeResponse } from "../shell/outcome.ts";
@@ -67,8 +68,9 @@ async function tryKeys<T>(
   attempt: (key: string) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
   const { io } = context;
-  const piped = io.askSecret === undefined ? (await io.readStdin()).trim() : "";
-  if (piped !== "") return attempt(piped);
+  const piped = io.askSecret === undefined ? await readStdinText(io) : ok("");
+  if (!piped.ok) return piped;
+  if (piped.value.trim() !== "") return attempt(piped.value.trim());
   let refused: Result<T, AppError> | undefined;
   for (const { key } of await readStoredRecoveryKeys(context, { ...client.pin, volume })) {
     refused = await attempt(key.reveal());

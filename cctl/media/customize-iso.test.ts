@@ -83,7 +83,7 @@ async function run(argv: readonly string[], path = process.env["PATH"] ?? "", si
   const status = await cctl(argv, {
     out: print,
     err: print,
-    readStdin: async () => "",
+    readStdin: async () => Buffer.from(""),
     env: { CORIUM_DIR: at("store"), PATH: path, USER: "ann" },
     isTerminal: false,
     columns: 80,

@@ -48,7 +48,15 @@ test("queries all known nodes in parallel, lists each once and prints nothing", 
   const print = (text: string): void => void printed.push(text);
   const { signal } = new AbortController();
   const context: CctlContext = {
-    io: { out: print, err: print, readStdin: async () => "", env: {}, isTerminal: false, columns: 80, signal },
+    io: {
+      out: print,
+      err: print,
+      readStdin: async () => Buffer.from(""),
+      env: {},
+      isTerminal: false,
+      columns: 80,
+      signal,
+    },
     files: host.files,
     largeFiles: realLargeFiles,
     openConnection: openNodeConnection,

@@ -14,7 +14,7 @@ async function run(command: (heartbeat: Heartbeat, sleep: (ms: number) => Promis
     out: print,
     err: print,
     ask: answer,
-    readStdin: answer,
+    readStdin: async () => Buffer.from(await answer()),
     env: {},
     isTerminal: false,
     columns: 80,

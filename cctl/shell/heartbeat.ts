@@ -85,7 +85,6 @@ export function startHeartbeat(
       out: printWith(io.out),
       err: printWith(io.err),
       readStdin: pauseDuring(io.readStdin),
-      ...(io.readStdinBytes && { readStdinBytes: pauseDuring(io.readStdinBytes) }),
       ask: io.ask && pauseDuring(io.ask),
       askSecret: io.askSecret && pauseDuring(io.askSecret),
     },

@@ -1,6 +1,7 @@
 import type { AppError } from "../../lib/core/app-error.ts";
+import type { CommandIo } from "../../lib/core/command.ts";
 import type { Files } from "../../lib/core/ports.ts";
-import { ok, type Result } from "../../lib/core/result.ts";
+import { err, type Result } from "../../lib/core/result.ts";
 import { decodeUserText } from "../../lib/core/text.ts";
 
 /** Far above any valid input. It stops a wrong path, such as that of an ISO or a device, from filling the memory. */
@@ -13,5 +14,13 @@ export async function readUserText(
   options?: { readonly maxBytes?: number },
 ): Promise<Result<string, AppError>> {
   const bytes = await files.read(path, { maxBytes: MAX_USER_TEXT_BYTES, ...options });
-  return bytes.ok ? ok(decodeUserText(bytes.value)) : bytes;
+  return bytes.ok ? decodeNamedFile(bytes.value, path) : bytes;
+}
+
+export const readStdinText = async (io: Pick<CommandIo, "readStdin">): Promise<Result<string, AppError>> =>
+  decodeNamedFile(await io.readStdin(), "standard input");
+
+function decodeNamedFile(bytes: Uint8Array, name: string): Result<string, AppError> {
+  const text = decodeUserText(bytes);
+  return text.ok ? text : err({ ...text.error, message: `${name}: ${text.error.message}` });
 }

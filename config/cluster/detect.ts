@@ -8,8 +8,7 @@ export const CLUSTER_FILE_KEYS: readonly string[] = ["all", "controllers", "work
  * Returns true if the text is meant as a cluster file, valid or not: it has the top-level key `machines`, or it has
  * another key of a cluster file and no document field. A cloud-config is never one.
  */
-export function isClusterFile(source: string | Uint8Array): boolean {
-  const text = typeof source === "string" ? source : new TextDecoder().decode(source);
+export function isClusterFile(text: string): boolean {
   if (!text.includes("machines") && !/^\ufeff?(?:all|controllers|workers|mesh|hub):/m.test(text)) return false;
   const documentKeys = Object.keys(documentSchema.shape);
   const { root } = decodeYamlDocument(text, [...CLUSTER_FILE_KEYS, ...documentKeys]);

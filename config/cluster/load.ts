@@ -68,7 +68,7 @@ type Outline = DeepReadonlyDefined<z.input<typeof clusterFileOutlineSchema>>;
  * position in the cluster file, and appear once however many machines they concern.
  */
 export function parseClusterFile(
-  text: string | Uint8Array,
+  text: string,
   options: ClusterFileOptions,
   checkDocument: DocumentCheck = (document, nowMs) => parseDocument(document, { ...options, nowMs }),
 ): ParsedClusterFile {

@@ -42,8 +42,7 @@ const recentTrees = createRecentValuesCache<Tree>(MAX_CACHED_CHARS);
  * Reads text that decodeYamlDocument has accepted, so it has no alias bomb. An alias shares the tree of its anchor, and
  * a mistake inside it is therefore reported once, at the anchor. A wrong key in front of the alias is reported there.
  */
-export function readTree(source: string | Uint8Array): Tree {
-  const text = typeof source === "string" ? source : new TextDecoder().decode(source);
+export function readTree(text: string): Tree {
   return recentTrees(text, () => parseTree(text));
 }
 

@@ -6,7 +6,7 @@ import { parseDocument } from "../load.ts";
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const formattedFindings = (text: string | Uint8Array): string =>
+const formattedFindings = (text: string): string =>
   parseDocument(text, { nowMs: Date.UTC(2027, 0, 1) })
     .findings.map(formatFinding)
     .join("\n");
@@ -28,11 +28,10 @@ describe("YAML", () => {
     expect(formattedFindings(text)).not.toContain("deep");
   });
 
-  test("reports a NUL byte at its position, not as UTF-16", () => {
+  test("reports a NUL byte at its position", () => {
     expect(formattedFindings("role: single\nnode: {name: a\0b}\n")).toStartWith(
       "2:15: error: the document contains a NUL byte\n",
     );
-    expect(formattedFindings(Buffer.from("role: single\n", "utf16le"))).toContain("UTF-16");
   });
 
   test("refuses a lone surrogate, which can arrive in a JSON request", () => {

@@ -21,8 +21,7 @@ function findPasteArtifactHint(line: string, { code, column = 1 }: Finding): str
   return at < 0 ? undefined : valueTypeHints.invisible(text.codePointAt(at) ?? 0, at + 1);
 }
 
-function linesOf(source: string | Uint8Array): readonly string[] {
-  const text = typeof source === "string" ? source : new TextDecoder().decode(source);
+function linesOf(text: string): readonly string[] {
   return text.replace(/^\ufeff/, "").split(/\r\n?|\n/);
 }
 
@@ -30,9 +29,9 @@ function linesOf(source: string | Uint8Array): readonly string[] {
  * Returns true if the next non-empty line after a key is a comment indented under it, as opposed to a heading for the
  * next block.
  */
-export function hasCommentBelow(source: string | Uint8Array, key: TextPosition | undefined): boolean {
+export function hasCommentBelow(text: string, key: TextPosition | undefined): boolean {
   if (key === undefined) return false;
-  const next = linesOf(source).find((line, at) => at >= key.line && line.trim() !== "") ?? "";
+  const next = linesOf(text).find((line, at) => at >= key.line && line.trim() !== "") ?? "";
   return next.trimStart().startsWith("#") && next.indexOf("#") >= key.column;
 }
 
@@ -40,9 +39,9 @@ export function hasCommentBelow(source: string | Uint8Array, key: TextPosition |
  * Replaces an error's hint if its line has a paste artifact: a code fence, an unrendered template or an invisible
  * character.
  */
-export function addPasteArtifactHints(findings: readonly Finding[], source: string | Uint8Array): readonly Finding[] {
+export function addPasteArtifactHints(findings: readonly Finding[], text: string): readonly Finding[] {
   if (!findings.some(({ severity }) => severity === "error")) return findings;
-  const lines = linesOf(source);
+  const lines = linesOf(text);
   return findings.map((finding) => {
     const cause =
       finding.severity === "error" ? findPasteArtifactHint(lines[(finding.line ?? 0) - 1] ?? "", finding) : undefined;

@@ -51,10 +51,6 @@ wireguard:
     expect(positions(text.replaceAll("\n", "\r\n"))).toEqual(expected);
     expect(positions(text.replaceAll("\n", "\r"))).toEqual(expected);
     expect(positions(`\ufeff${text}`)).toEqual(expected);
-    expect(parseDocument(Buffer.from(`\ufeff${text}`), { nowMs: 0 }).findings[0]).toMatchObject({
-      line: 4,
-      column: 24,
-    });
   });
 
   test("counts columns as editors do: é is one column and 😀 is two", () => {
@@ -83,11 +79,6 @@ wireguard:
 
   test("has the same path inside a cloud-config as in a standalone document", () => {
     expect(positions("#cloud-config\ncorium:\n  node: {nam: a}\n")).toEqual(["3:10 node.nam"]);
-  });
-
-  test("is that of the first byte that is not UTF-8", () => {
-    const { findings } = parseDocument(Buffer.from("role: single\r\nnode: {name: café}\n", "latin1"), { nowMs: 0 });
-    expect(findings).toMatchObject([{ line: 2, column: 17, message: "the document is not UTF-8 text" }]);
   });
 
   test("determines the order in which all findings are reported", () => {

@@ -79,7 +79,7 @@ export const DOCUMENT_FINDING_CODES = {
   "example-key": { severity: "warning", meaning: "a backup key is an example from the manual" },
   "same-disk": { severity: "warning", meaning: "backups are stored on the disk that holds their data" },
   unencrypted: { severity: "error", sparesRunning: true, meaning: "a setting moves data off an encrypted volume" },
-  encoding: { severity: "warning", meaning: "the file is UTF-16, which a node cannot read" },
+  encoding: { severity: "error", meaning: "the file is neither UTF-8 nor UTF-16 with a byte order mark" },
   "no-value": { severity: "error", sparesRunning: true, meaning: "a key has no value" },
   "node-refuses": {
     severity: "error",

@@ -1,4 +1,5 @@
 import { formatNameList } from "../../lib/core/name-list.ts";
+import { NOT_UTF8 } from "../../lib/core/text.ts";
 import { truncateYamlKey } from "../path.ts";
 import { valueTypeHints } from "./kinds.ts";
 import { asWarningIf, joinWithOr, problem, quoteUserText, type ValidationProblem } from "./codes.ts";
@@ -28,14 +29,7 @@ export const yamlErrorMessages = {
   nul: (): ValidationProblem =>
     problem("not-yaml", "the document contains a NUL byte", "remove the byte and save the file as plain text"),
   encrypted: (reason: string, hint: string): ValidationProblem => problem("encrypted-file", `the file ${reason}`, hint),
-  notUtf8: (): ValidationProblem =>
-    problem("not-yaml", "the document is not UTF-8 text", "save the file as UTF-8, not as UTF-16 or Latin-1"),
-  utf16: (): ValidationProblem =>
-    problem(
-      "encoding",
-      "the file is UTF-16; it works with cctl, but a node cannot read it from seed media or a URL",
-      "save the file as UTF-8",
-    ),
+  notUtf8: (): ValidationProblem => problem("encoding", NOT_UTF8.message, NOT_UTF8.hint),
   tab: (): ValidationProblem => problem("not-yaml", "a tab is used for indentation", "indent with spaces"),
   directive: (): ValidationProblem =>
     problem(

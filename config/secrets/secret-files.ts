@@ -3,6 +3,7 @@
  * with the document.
  */
 import { type AppError, appError } from "../../lib/core/app-error.ts";
+import { decodeLossily } from "../../lib/core/text.ts";
 import { formatTooLarge } from "../../lib/core/size.ts";
 import type { Document, SecretSource } from "../document.ts";
 import { isSecretContentField } from "./secret-content.ts";
@@ -61,7 +62,8 @@ export const maxSecretFileBytes = (name: string): number =>
 /** Returns the name and text of a file in `secrets/` on boot media, where a chart file may keep its own name. */
 export function encodeMediaSecretFile(name: string, bytes: Uint8Array): readonly [name: string, text: string] {
   const isGzip = bytes[0] === 0x1f && bytes[1] === 0x8b;
-  return name.endsWith(".tgz") && isGzip ? encodeChartFile(bytes) : [name, Buffer.from(bytes).toString()];
+  // A file that is not text is not refused, because it may be the passphrase of an existing volume.
+  return name.endsWith(".tgz") && isGzip ? encodeChartFile(bytes) : [name, decodeLossily(bytes)];
 }
 
 export interface SecretFileRef {

@@ -73,10 +73,9 @@ export function findNewPassphraseProblem(
 }
 
 /** Replaces the findings of a file that is invalid because it is encrypted with one error that says so. */
-export function explainEncryptedFile(findings: readonly Finding[], source: string | Uint8Array): readonly Finding[] {
+export function explainEncryptedFile(findings: readonly Finding[], text: string): readonly Finding[] {
   const errors = findings.filter(({ severity }) => severity === "error");
   if (errors.length === 0) return findings;
-  const text = typeof source === "string" ? source : new TextDecoder().decode(source);
   const encryption = findEncryption(text);
   // One pasted SOPS value does not make the file encrypted.
   if (encryption === undefined || (SOPS_VALUE.test(text) && !SOPS_METADATA_KEY.test(text))) return findings;

@@ -163,12 +163,12 @@ describe("precedence", () => {
     expect((await find({ seeds: [cidataSeed(terraformUserData("users: []"))] })).kind).toBe("none");
   });
 
-  test("never skips user-data that is a document with a syntax error, in UTF-16 or truncated", async () => {
+  test("never skips user-data that is a document with a syntax error, in Latin-1 or truncated", async () => {
     const search = (data: string | Uint8Array) =>
       find({ files: { [IMAGE_CONFIG]: single, [`${MEDIUM}/user-data`]: data } });
     for (const text of [`${single}node:\n\tname: a\n`, '"corium":\n\trole: single\n'])
       expect(expectFound(await search(text)).text).toBe(text);
-    expect(expectFailed(await search(Buffer.from(`\ufeff${single}`, "utf16le"))).text).toContain("not UTF-8");
+    expect(expectFailed(await search(Buffer.from(`${single}# café\n`, "latin1"))).text).toContain("not UTF-8");
     expect(expectFailed(await search(terraformUserData(single).slice(0, 60))).text).toContain("truncated");
   });
 
@@ -223,8 +223,16 @@ describe("precedence", () => {
     );
   });
 
-  test("UTF-16 stops the search and names the source", async () => {
-    const utf16 = new Uint8Array([0xff, 0xfe, 0x72, 0x00, 0x6f, 0x00]);
+  test("UTF-16 is stored as UTF-8, and a UTF-8 byte order mark stays in the text and its checksum", async () => {
+    const search = async (data: Uint8Array) => expectFound(await find({ files: { [NODE_CONFIG]: data } }));
+    const marked = `\ufeff${single}`;
+    const [utf16, utf8] = [await search(Buffer.from(marked, "utf16le")), await search(Buffer.from(marked))];
+    expect([utf16.text, utf16.sha256, utf16.isWrapped]).toEqual([single, sha256Of(single), true]);
+    expect([utf8.text, utf8.sha256, utf8.isWrapped]).toEqual([marked, sha256Of(marked), undefined]);
+  });
+
+  test("UTF-16 without a byte order mark stops the search and names the source", async () => {
+    const utf16 = Buffer.from(single, "utf16le");
     expect(expectFailed(await find({ files: { [NODE_CONFIG]: utf16, [IMAGE_CONFIG]: single } })).text).toContain(
       NODE_CONFIG,
     );

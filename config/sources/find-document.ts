@@ -33,13 +33,13 @@ import type {
 import {
   selectSoleSeedDocument,
   validateDocumentSourceKernelArgs,
-  decodeUtf8Strictly,
   documentSearchFailure,
   evaluateDocumentSource,
   listIgnoredSeedFileNotes,
   addHttpSecretsWarning,
 } from "./source.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import { decodeUserText } from "../../lib/core/text.ts";
 import { redactUrl } from "../../lib/core/redact-url.ts";
 
 /** The result of reading a source. The value is `null` if the source does not exist. */
@@ -326,8 +326,8 @@ async function readCaFile(
 ): Promise<Result<string | undefined, AppError>> {
   const read = await readArgumentFile(host, value, boot);
   if (!read.ok) return read;
-  const text = read.value === null ? undefined : decodeUtf8Strictly(read.value);
-  return ok(text && convertCaFile(text));
+  const text = read.value === null ? undefined : decodeUserText(read.value);
+  return ok(text?.ok === true ? text.value && convertCaFile(text.value) : undefined);
 }
 
 /**

@@ -11,7 +11,7 @@ import { appError } from "../../lib/core/app-error.ts";
 import { parseDocument } from "../load.ts";
 import { redactRawDocument } from "../secrets/redact.ts";
 import { isMeantForCorium, unwrapUserData } from "./user-data.ts";
-import { decodeUserText } from "../../lib/core/text.ts";
+import { decodeLossily, decodeUserText } from "../../lib/core/text.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { redactUrl } from "../../lib/core/redact-url.ts";
 
@@ -76,7 +76,7 @@ export type DocumentSearchResult = { readonly notes: readonly string[] } &
         readonly origin: string;
         /** The checksum of `text`. */
         readonly sha256: string;
-        /** Set if the source holds `text` inside gzip, base64 or MIME. */
+        /** Set if the source holds `text` in UTF-16, or inside gzip, base64 or MIME. */
         readonly isWrapped?: true;
         /** True if corium.config.sha256 pins the document, so that no other source may override it. */
         readonly pinned: boolean;
@@ -130,20 +130,19 @@ export function evaluateDocumentSource(
     return documentSearchFailure(source, appError("document", message, hint === undefined ? {} : { hint }), notes);
   }
   const found = evaluatePlainSource(source, plain.value, notes);
-  return found.kind === "found" && plain.value !== bytes ? { ...found, isWrapped: true } : found;
+  return found.kind === "found" && found.sha256 !== sha256Of(bytes) ? { ...found, isWrapped: true } : found;
 }
 
 function evaluatePlainSource(source: DocumentOrigin, bytes: Uint8Array, notes: string[]): DocumentSearchResult {
-  const mustBeValid = source.isOurs || isMeantForCorium(decodeUserText(bytes));
-  const text = decodeUtf8Strictly(bytes);
-  if (text === undefined) {
-    if (!mustBeValid) return skipSource(source, "the content is not text", notes);
-    return documentSearchFailure(
-      source,
-      appError("not-utf8", "the content is not UTF-8 text", { hint: "save the file as UTF-8" }),
-      notes,
-    );
-  }
+  // UTF-32 and unmarked UTF-16 have NUL characters between the letters of a document's keys.
+  const mustBeValid = source.isOurs || isMeantForCorium(decodeLossily(bytes).replace(/[\0\ufffd]/g, "")); // oxlint-disable-line no-control-regex
+  const decoded = decodeUserText(bytes);
+  if (!decoded.ok)
+    return mustBeValid
+      ? documentSearchFailure(source, decoded.error, notes)
+      : skipSource(source, "the content is not text", notes);
+  // A stored document is recognized by the checksum of its text as it was sent, including a UTF-8 byte order mark.
+  const text = Buffer.from("\ufeff").equals(bytes.subarray(0, 3)) ? `\ufeff${decoded.value}` : decoded.value;
   if (text.trim() === "") return skipSource(source, "the content is empty", notes);
   const { findings } = parseDocument(text, { nowMs: 0 });
   const noConfiguration = findings.find(({ code }) => code === "no-configuration");
@@ -161,7 +160,7 @@ function evaluatePlainSource(source: DocumentOrigin, bytes: Uint8Array, notes: s
       `the content is not YAML (line ${syntaxError.line ?? 1}) and has no corium: block`,
       notes,
     );
-  return { kind: "found", text, origin: source.origin, sha256: sha256Of(bytes), pinned: false, notes };
+  return { kind: "found", text, origin: source.origin, sha256: sha256Of(text), pinned: false, notes };
 }
 
 /**
@@ -218,15 +217,6 @@ const isOnlyComments = (text: string): boolean =>
     .replace(/^\ufeff/, "")
     .split("\n")
     .every((line) => /^\s*(?:#.*)?$/.test(line));
-
-export function decodeUtf8Strictly(bytes: Uint8Array): string | undefined {
-  try {
-    // Keep a byte order mark, because the document is recorded exactly as it was given.
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return undefined;
-  }
-}
 
 export function validateDocumentSourceKernelArgs(
   value: string | undefined,

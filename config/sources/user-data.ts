@@ -4,7 +4,7 @@
  */
 import { loadNodeZlib } from "../../lib/core/builtin.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { decodeUserText, detectTextEncoding } from "../../lib/core/text.ts";
+import { decodeLossily, decodeUserText } from "../../lib/core/text.ts";
 import { MAX_DOCUMENT_BYTES } from "../yaml/compose.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { userDataMessages } from "../messages/user-data.ts";
@@ -28,7 +28,7 @@ export const unwrapUserData = (bytes: Uint8Array): Unwrapped =>
   bytes.length > MAX_DOCUMENT_BYTES ? ok(bytes) : unwrap(bytes, 0, { bytes: MAX_DOCUMENT_BYTES });
 
 /** Explains text that could not be parsed, if that is because it is still wrapped. The API takes only plain documents. */
-export function explainWrappedText(text: string | Uint8Array): readonly DocumentProblem[] | undefined {
+export function explainWrappedText(text: string): readonly DocumentProblem[] | undefined {
   const bytes = Buffer.from(text);
   const plain = unwrapUserData(bytes);
   return plain.ok && plain.value === bytes ? undefined : [{ ...userDataMessages.stillWrapped(), path: [] }];
@@ -48,7 +48,9 @@ function unwrap(bytes: Uint8Array, depth: number, budget: Budget): Unwrapped {
 
 /** Undoes what an editor, PowerShell or a template may add: UTF-16, a byte order mark and leading blank lines. */
 function toMimeText(bytes: Uint8Array): string {
-  const utf8 = detectTextEncoding(bytes) === "utf-8" ? Buffer.from(bytes) : Buffer.from(decodeUserText(bytes));
+  const text = decodeUserText(bytes);
+  // A message with a binary part is not text, and must keep its bytes.
+  const utf8 = text.ok ? Buffer.from(text.value) : Buffer.from(bytes);
   return utf8.toString("latin1").replace(/^(?:\xef\xbb\xbf)?\s*/, "");
 }
 
@@ -66,10 +68,10 @@ function gunzip(bytes: Uint8Array, budget: Budget): Unwrapped {
 
 /** Any word is valid base64, so the result counts only if it is gzip data or text. */
 function decodeBase64(bytes: Uint8Array): Uint8Array | undefined {
-  const text = decodeUserText(bytes).trim();
+  const text = decodeLossily(bytes).trim();
   if (text.length < 16 || /[^A-Za-z0-9+/=\r\n]/.test(text)) return undefined;
   const decoded = Buffer.from(text, "base64");
-  return isGzip(decoded) || !(decoded.includes(0) || decoded.toString().includes("\ufffd")) ? decoded : undefined;
+  return isGzip(decoded) || decodeUserText(decoded).ok ? decoded : undefined;
 }
 
 function selectDocumentPart(message: MimeEntity, depth: number, budget: Budget): Unwrapped {
@@ -82,7 +84,7 @@ function selectDocumentPart(message: MimeEntity, depth: number, budget: Budget):
       ? selectDocumentPart(part, depth + 1, budget)
       : unwrap(Buffer.from(part.body, "latin1"), depth, budget);
     if (!content.ok && content.error.code !== "no-configuration") return content;
-    if (content.ok && isMeantForCorium(decodeUserText(content.value))) documents.push(content.value);
+    if (content.ok && isMeantForCorium(decodeLossily(content.value))) documents.push(content.value);
   }
   if (documents.length > 1) return err(userDataMessages.severalDocuments(documents.length));
   return documents[0] === undefined ? err(userDataMessages.noDocument()) : ok(documents[0]);

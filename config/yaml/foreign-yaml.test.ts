@@ -1,15 +1,15 @@
 import { expect, test } from "bun:test";
-import { parseForeignYaml } from "./foreign-yaml.ts";
+import { parseForeignYamlFile } from "./foreign-yaml.ts";
 
 test("keeps the spelling of scalars, merges maps, and takes the last of two equal keys", () => {
-  const parsed = parseForeignYaml(
+  const parsed = parseForeignYamlFile(
     Buffer.from("%YAML 1.1\n---\na: &a {x: 0123, z: 1}\nb: {<<: *a, z: ~}\nc: 1\nc: True"),
   );
   expect(parsed).toEqual({ ok: true, value: { a: { x: "0123", z: "1" }, b: { x: "0123", z: "" }, c: "True" } });
 });
 
 test("accepts every line ending that YAML allows", () => {
-  expect(parseForeignYaml(Buffer.from("a: 1\rb: 2\r\n"))).toEqual({ ok: true, value: { a: "1", b: "2" } });
+  expect(parseForeignYamlFile(Buffer.from("a: 1\rb: 2\r\n"))).toEqual({ ok: true, value: { a: "1", b: "2" } });
 });
 
 test.each([
@@ -23,5 +23,5 @@ test.each([
   ["a second document", "a: 1\n---\nb: 2", "invalid YAML on line 2"],
   ["an alias without an anchor", "version: *a", "aliases must refer"],
 ])("refuses %s", (_, text, message) => {
-  expect(parseForeignYaml(Buffer.from(text))).toEqual({ ok: false, error: expect.stringContaining(message) });
+  expect(parseForeignYamlFile(Buffer.from(text))).toEqual({ ok: false, error: expect.stringContaining(message) });
 });

@@ -18,18 +18,27 @@ interface ForeignYamlOptions {
   readonly linesByCollection?: LinesByCollection;
 }
 
+/** Decodes a file and parses it. An absent file is empty. */
+export function parseForeignYamlFile(
+  bytes: Uint8Array | undefined,
+  options?: ForeignYamlOptions,
+): Result<unknown, string> {
+  const text = decodeUserText(bytes ?? new Uint8Array());
+  return text.ok ? parseForeignYaml(text.value, options) : err(`${text.error.message}; ${text.error.hint}`);
+}
+
 /**
  * Every scalar stays a string, so that a name such as 0123 keeps its spelling, and null is the empty string. An empty file
  * is an empty map. Of two equal keys the last one wins, as in both tools.
  */
 export function parseForeignYaml(
-  bytes: Uint8Array,
+  text: string,
   { ignoresLaterDocuments = false, linesByCollection }: ForeignYamlOptions = {},
 ): Result<unknown, string> {
-  if (bytes.length > MAX_DOCUMENT_BYTES) return err("the file is larger than 1 MiB");
+  if (Buffer.byteLength(text) > MAX_DOCUMENT_BYTES) return err("the file is larger than 1 MiB");
   const lines = new LineCounter();
   const failAt = (offset: number, problem = "invalid YAML") => err(`${problem} on line ${lines.linePos(offset).line}`);
-  const parsed = parseYamlStream(decodeUserText(bytes).replace(/\r\n?/g, "\n"), lines, (document) => document);
+  const parsed = parseYamlStream(text.replace(/\r\n?/g, "\n"), lines, (document) => document);
   if (parsed.kind !== "composed") return failAt(parsed.offset, parsed.kind === "too-deep" ? TOO_DEEP : undefined);
   const [document, second] = parsed.documents;
   if (document === undefined) return ok({});

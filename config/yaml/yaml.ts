@@ -5,7 +5,6 @@
 import { isAlias, isMap, isPair, isScalar, isSeq, LineCounter } from "yaml";
 import type { Alias, Document as YamlDocument, Node, YAMLMap } from "yaml";
 import { createRecentValuesCache } from "../../lib/core/memoize.ts";
-import { isValidUtf8 } from "../../lib/core/text.ts";
 import {
   measureIndentation,
   parseYamlStream,
@@ -84,12 +83,11 @@ export const MAX_CACHED_CHARS = 32 * 1024;
 const recentlyDecoded = createRecentValuesCache<DecodedYaml>(MAX_CACHED_CHARS);
 
 /** Decodes a document. Callers share the result, so they must not change it. */
-export function decodeYamlDocument(source: string | Uint8Array, rootKeys: readonly string[]): DecodedYaml {
-  const decode = (): DecodedYaml => decodeSource(source, rootKeys);
-  return typeof source === "string" ? recentlyDecoded(`${rootKeys.join()}\n${source}`, decode) : decode();
+export function decodeYamlDocument(text: string, rootKeys: readonly string[]): DecodedYaml {
+  return recentlyDecoded(`${rootKeys.join()}\n${text}`, () => decodeSource(text, rootKeys));
 }
 
-function decodeSource(source: string | Uint8Array, rootKeys: readonly string[]): DecodedYaml {
+function decodeSource(text: string, rootKeys: readonly string[]): DecodedYaml {
   const lines = new LineCounter();
   const positionOf = (offset: number): TextPosition => {
     const { line, col } = lines.linePos(offset);
@@ -98,7 +96,7 @@ function decodeSource(source: string | Uint8Array, rootKeys: readonly string[]):
   const decoder = { problems: [] as DocumentProblem[], places: new Map<string, YamlValueLocation>(), lines };
   const empty = { places: decoder.places, positionOf, lineStarts: lines.lineStarts };
   try {
-    return { ...empty, ...decodeText(readText(source, lines), rootKeys, decoder, positionOf) };
+    return { ...empty, ...decodeText(normalizeText(text, lines), rootKeys, decoder, positionOf) };
   } catch (error) {
     const fatalError = error instanceof RangeError ? new FatalDecodeError(yamlErrorMessages.tooDeep()) : error;
     if (!(fatalError instanceof FatalDecodeError)) throw error;
@@ -107,23 +105,15 @@ function decodeSource(source: string | Uint8Array, rootKeys: readonly string[]):
   }
 }
 
-function readText(source: string | Uint8Array, lines: LineCounter): string {
-  const size = typeof source === "string" ? Buffer.byteLength(source) : source.byteLength;
-  if (size > MAX_DOCUMENT_BYTES) throw new FatalDecodeError(yamlErrorMessages.tooLarge());
-  const text = typeof source === "string" ? source : new TextDecoder().decode(source);
+function normalizeText(text: string, lines: LineCounter): string {
+  if (Buffer.byteLength(text) > MAX_DOCUMENT_BYTES) throw new FatalDecodeError(yamlErrorMessages.tooLarge());
   const plain = text.replace(/^\ufeff/, "").replace(/\r\n?/g, "\n");
   const locate = (problem: ValidationProblem, offset: number): FatalDecodeError => {
     lines.addNewLine(0);
     for (let at = plain.indexOf("\n"); at >= 0; at = plain.indexOf("\n", at + 1)) lines.addNewLine(at + 1);
     return new FatalDecodeError(problem, offset);
   };
-  // The decoder has replaced each invalid byte with U+FFFD.
-  if (text.includes("\ufffd\ufffd") || (typeof source !== "string" && !isValidUtf8(source)))
-    throw locate(yamlErrorMessages.notUtf8(), plain.indexOf("\ufffd"));
   const nul = plain.indexOf("\0");
-  // Many NUL bytes indicate UTF-16, which has one next to every ASCII character.
-  if (nul >= 0 && plain.split("\0", 1001).length > Math.min(1000, plain.length / 4))
-    throw new FatalDecodeError(yamlErrorMessages.notUtf8());
   const loneSurrogateAt = plain.isWellFormed() ? -1 : plain.search(LONE_SURROGATE);
   if (nul < 0 && loneSurrogateAt < 0) return plain;
   throw nul < 0 ? locate(yamlErrorMessages.halfCharacter(), loneSurrogateAt) : locate(yamlErrorMessages.nul(), nul);

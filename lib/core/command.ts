@@ -7,9 +7,7 @@ type Prompt = (question: string) => Promise<string | undefined>;
 export interface CommandIo {
   readonly out: (text: string) => void;
   readonly err: (text: string) => void;
-  readonly readStdin: () => Promise<string>;
-  /** Reads stdin without decoding it. Absent if the input can only be text. */
-  readonly readStdinBytes?: () => Promise<Uint8Array>;
+  readonly readStdin: () => Promise<Uint8Array>;
   /** Prompts the user for one line. Absent if stdin or stderr is not a terminal. */
   readonly ask?: Prompt | undefined;
   /** Prompts like `ask`, but does not echo the input. */

@@ -1,25 +1,25 @@
-/** Decodes the text files that users bring. Windows PowerShell writes UTF-16, and Notepad may add a byte order mark. */
+/** Turns the bytes that users bring into text. Windows PowerShell writes UTF-16, and Notepad may add a byte order mark. */
+import { isUtf8 } from "node:buffer";
+import { legacyHookDecode } from "@exodus/bytes/encoding-lite.js";
+import type { AppError } from "./app-error.ts";
+import { err, ok, type Result } from "./result.ts";
 
-/** Detects UTF-16 by its byte order mark, or by the NUL byte beside each of the first ASCII characters. */
-export function detectTextEncoding(bytes: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
-  if (bytes[0] === 0xff && bytes[1] === 0xfe) return "utf-16le";
-  if (bytes[0] === 0xfe && bytes[1] === 0xff) return "utf-16be";
-  const start = bytes.subarray(0, 16);
-  const hasNulsOnlyAt = (parity: number): boolean => start.every((byte, at) => (byte === 0) === (at % 2 === parity));
-  if (start.length < 4 || bytes.length % 2 !== 0) return "utf-8";
-  return hasNulsOnlyAt(1) ? "utf-16le" : hasNulsOnlyAt(0) ? "utf-16be" : "utf-8";
+export const NOT_UTF8 = { message: "the file is not UTF-8 text", hint: "save the file as UTF-8" } as const;
+
+/**
+ * Decodes UTF-8, or UTF-16 with a byte order mark, and drops the mark. Invalid bytes become U+FFFD, so this is for
+ * recognizing content that may be binary.
+ */
+export const decodeLossily = (bytes: Uint8Array): string => legacyHookDecode(bytes);
+
+/** Decodes a user's file. Any other encoding fails, with the position of the first character that shows it. */
+export function decodeUserText(
+  bytes: Uint8Array,
+): Result<string, AppError & { readonly line: number; readonly column: number }> {
+  const text = decodeLossily(bytes);
+  // UTF-32 and unmarked UTF-16 show as NUL characters. In valid UTF-8, a U+FFFD was written on purpose.
+  const at = text.search(isUtf8(bytes) ? /\0/ : /[\0\ufffd]/); // oxlint-disable-line no-control-regex
+  if (at < 0) return ok(text);
+  const lines = text.slice(0, at).split(/\r\n?|\n/);
+  return err({ code: "not-utf8", ...NOT_UTF8, line: lines.length, column: (lines.at(-1)?.length ?? 0) + 1 });
 }
-
-export function isValidUtf8(bytes: Uint8Array): boolean {
-  try {
-    new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-/** Decodes UTF-8 or UTF-16 and drops the byte order mark. Invalid bytes become U+FFFD. */
-export const decodeUserText = (bytes: Uint8Array): string =>
-  // The cast is needed because Bun's types list only some of the encodings that it supports.
-  new TextDecoder(detectTextEncoding(bytes) as "utf-8").decode(bytes);

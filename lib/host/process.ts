@@ -4,7 +4,6 @@
  */
 import { type CliCommandHandler, type CommandIo, SIGTERM_ABORT_REASON } from "../core/command.ts";
 import { flushOutput, switchToBufferedOutput, writeOutput } from "./output.ts";
-import { decodeUserText } from "../core/text.ts";
 
 const stopping = new AbortController();
 
@@ -43,8 +42,7 @@ const isInteractive = (): boolean => process.stdin.isTTY === true && process.std
 const io: CommandIo = {
   out: (text) => writeOutput("stdout", text),
   err: (text) => writeOutput("stderr", text),
-  readStdin: async () => decodeUserText(await readStdinBytes()),
-  readStdinBytes,
+  readStdin,
   get ask() {
     return isInteractive() ? ask : undefined;
   },
@@ -62,7 +60,7 @@ const io: CommandIo = {
 };
 
 /** Reads stdin, stopping once it exceeds 2 MiB because the input may be endless. */
-async function readStdinBytes(): Promise<Uint8Array> {
+async function readStdin(): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   // Exit on a signal, because a command that waits for input has changed nothing yet and would otherwise keep waiting.

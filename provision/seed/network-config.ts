@@ -6,7 +6,7 @@ import { SeedField } from "./field-reader.ts";
 import { getsAddress, type SeedInterface, withLineNumber } from "./model.ts";
 import { readNetworkVersion1 } from "./network-v1.ts";
 import { readNetworkVersion2 } from "./network-v2.ts";
-import { type LinesByCollection, parseForeignYaml } from "../../config/yaml/foreign-yaml.ts";
+import { type LinesByCollection, parseForeignYamlFile } from "../../config/yaml/foreign-yaml.ts";
 
 /**
  * Adds each setting that is skipped to `warnings`. It fails if no address is left after that, so
@@ -17,7 +17,7 @@ export function parseNetworkConfig(
   warnings: string[] = [],
 ): Result<readonly SeedInterface[], string> {
   const linesByCollection: LinesByCollection = new Map();
-  const yaml = parseForeignYaml(bytes, { linesByCollection });
+  const yaml = parseForeignYamlFile(bytes, { linesByCollection });
   if (!yaml.ok) return yaml;
   const value = getValueAtPath(yaml.value, ["network"]) ?? yaml.value;
   const isEmpty = z.strictObject({}).safeParse(value).success;

@@ -66,6 +66,8 @@ export function bodyErrorResponse(reason: BodyReadError, limitBytes: number): Er
       return problem(413, `the request body exceeds this route's limit of ${limitBytes} bytes`);
     case "timeout":
       return problem(408, "timed out reading the request body; send the request again");
+    case "not-utf8":
+      return problem(400, "the request body is not UTF-8 text; save it as UTF-8", { reason: "not-utf8" });
     case "broken":
       return problem(400, "the connection closed before the request body was complete");
   }

@@ -6,6 +6,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
+import { decodeUserText } from "../../lib/core/text.ts";
 import { rawHttpToFetchRequest } from "./request.ts";
 import type { ApiCallerIdentity } from "./caller.ts";
 import { startClientTimeout } from "./deadline.ts";
@@ -13,7 +14,7 @@ import { toFetchResponse } from "./response.ts";
 import { type ErrorResponse, problem } from "./problem.ts";
 import { sendResponse } from "./send.ts";
 
-export type BodyReadError = "too-large" | "timeout" | "broken";
+export type BodyReadError = "too-large" | "timeout" | "broken" | "not-utf8";
 
 /** Receives one chunk of a request body, and returns false to stop reading. */
 export type ChunkConsumer = (bytes: Uint8Array) => Promise<boolean>;
@@ -141,7 +142,10 @@ async function readBody(
       else chunks.push(chunk);
     };
     incoming.on("data", onData);
-    incoming.on("end", () => settle(ok(Buffer.concat(chunks).toString("utf8"))));
+    incoming.on("end", () => {
+      const text = decodeUserText(Buffer.concat(chunks));
+      settle(text.ok ? text : err("not-utf8"));
+    });
     incoming.on("error", () => settle(err("broken")));
     incoming.on("close", () => settle(err("broken")));
   });

@@ -148,7 +148,7 @@ export async function runCommand(line: string, scene: Scene = {}): Promise<Comma
       beforeQuestion ??= { ...printed, question };
       return reply;
     },
-    readStdin: async () => "passphrase",
+    readStdin: async () => Buffer.from("passphrase"),
     env: { HOME: "/home/ann", USER: "ann" },
     isTerminal: false,
     columns: 80,

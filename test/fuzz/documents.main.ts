@@ -41,11 +41,8 @@ function draw(bases: readonly Base[], next: DrawRandomInt): FuzzDocument {
   const kind = next(3);
   if (kind < 2) return generateDocumentWithMistakes(next);
   const { text, secrets } = kind === 2 ? pickRandom(next, bases) : generateDocumentWithMistakes(next);
-  return { text: mutateText(next, typeof text === "string" ? text : new TextDecoder().decode(text)), secrets };
+  return { text: mutateText(next, text), secrets };
 }
-
-const show = (text: string | Uint8Array): string =>
-  typeof text === "string" ? JSON.stringify(text) : `bytes ${Buffer.from(text).toString("base64")}`;
 
 const natural = (max: number): fc.Arbitrary<number> => fc.nat(max);
 
@@ -68,13 +65,16 @@ async function main(directory: string, numRuns: number, seed: number): Promise<v
       total.slowestMs = Math.max(total.slowestMs, tookMs);
       if (tookMs <= MAX_DOCUMENT_MS) return isValid;
     } catch (error) {
-      throw new Error(`${error instanceof Error ? error.stack : String(error)}\ndocument: ${show(document.text)}`);
+      throw new Error(
+        `${error instanceof Error ? error.stack : String(error)}\ndocument: ${JSON.stringify(document.text)}`,
+      );
     }
     // Measure again by CPU time, because the delay may have come from the machine and not from the document.
     const before = process.cpuUsage();
     const isValid = await checkDocumentProperties(document);
     const tookMs = process.cpuUsage(before).user / 1000;
-    if (tookMs > MAX_DOCUMENT_MS) throw new Error(`it took ${Math.round(tookMs)} ms\ndocument: ${show(document.text)}`);
+    if (tookMs > MAX_DOCUMENT_MS)
+      throw new Error(`it took ${Math.round(tookMs)} ms\ndocument: ${JSON.stringify(document.text)}`);
     return isValid;
   }
   await fc.assert(property, { numRuns, seed });

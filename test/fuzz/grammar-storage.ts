@@ -1,7 +1,6 @@
 /** Generates the blocks of a valid document that select disks: install, disks, raid and luks. */
 import {
   chance,
-  freeFormMap,
   type GeneratorState,
   list,
   maybe,

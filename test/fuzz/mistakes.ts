@@ -8,7 +8,7 @@ import { generateValidDocument, type GeneratedDocument } from "./grammar.ts";
 import { pickRandom, type DrawRandomInt } from "./secrets.ts";
 
 export interface FuzzDocument {
-  readonly text: string | Uint8Array;
+  readonly text: string;
   /** No output derived from the document may contain any of these secrets, or even six characters of one. */
   readonly secrets: readonly string[];
 }

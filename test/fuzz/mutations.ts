@@ -2,6 +2,7 @@
  * Corrupts text the way an editor, a bad cable or a merge might, by deleting, duplicating, moving or joining bytes and
  * lines.
  */
+import { decodeLossily } from "../../lib/core/text.ts";
 import { pickRandom, type DrawRandomInt } from "./secrets.ts";
 
 const MARKUP = [":", " ", "- ", "\n", "\t", "{", "}", "[", "]", "*", "&", "!", "'", '"', "#", "null", "%", "@", "|", ">", "? ", "---\n", "<<: ", ",", "\\", "~", "\u0000", "\u001b", "\ufeff", "\u2028", "&a ", "*a"]; // prettier-ignore
@@ -46,8 +47,8 @@ const MUTATIONS: readonly Mutation[] = [
   cut, cut, insert, insert, replace, repeat, truncate, lineGone, lineTwice, lineMoved, lineIndented, lineOutdented, linesJoined,
 ]; // prettier-ignore
 
-/** Applies one to four random mutations. Sometimes it also flips bits, so the result may not be valid UTF-8. */
-export function mutateText(draw: DrawRandomInt, text: string): string | Uint8Array {
+/** Applies one to four random mutations. Sometimes it also flips bits, which may leave replacement characters. */
+export function mutateText(draw: DrawRandomInt, text: string): string {
   let mutated = text;
   for (let left = 1 + draw(3); left > 0; left--) mutated = pickRandom(draw, MUTATIONS)(draw, mutated);
   if (draw(7) > 0 || mutated === "") return mutated;
@@ -56,5 +57,5 @@ export function mutateText(draw: DrawRandomInt, text: string): string | Uint8Arr
     const at = draw(bytes.length - 1);
     bytes[at] = (bytes[at] ?? 0) ^ (1 << draw(7));
   }
-  return bytes;
+  return decodeLossily(bytes);
 }

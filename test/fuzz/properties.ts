@@ -33,8 +33,7 @@ const host = fakeHost({ nowMs: FUZZ_NOW_MS });
 const state = createInMemoryState();
 const inventories: readonly DiskInventory[] = recordedMachineNames.map(getRecordedInventory);
 
-const parse = (text: string | Uint8Array): ParsedDocument =>
-  parseDocument(text, { file: "n.yaml", nowMs: FUZZ_NOW_MS });
+const parse = (text: string): ParsedDocument => parseDocument(text, { file: "n.yaml", nowMs: FUZZ_NOW_MS });
 
 const other = parse("role: single\n").document as Document;
 
@@ -154,8 +153,7 @@ function resolveDevices(value: unknown, field = ""): void {
 }
 
 /** Checks that a document survives being stored, written to /etc/corium/config.yaml and found again. */
-async function checkRecord(input: string | Uint8Array, document: Document): Promise<void> {
-  const text = typeof input === "string" ? input : new TextDecoder("utf-8", { ignoreBOM: true }).decode(input);
+async function checkRecord(text: string, document: Document): Promise<void> {
   const requester = { kind: "local" } as const;
   const { id } = state.documents.add({ text, atMs: FUZZ_NOW_MS, requester, origin: "apply" });
   assertThat(state.documents.get(id)?.text === text, "the record holds another text");

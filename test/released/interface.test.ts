@@ -16,6 +16,7 @@ const DELIBERATE_BREAKS: readonly string[] = [
   "finding no-recipients: warning",
   // These mean a certain failure or a lost value, so they are errors in a new document.
   ...[
+    "encoding",
     "link-local",
     "no-source",
     "no-value",
@@ -30,11 +31,17 @@ const DELIBERATE_BREAKS: readonly string[] = [
     "unfilled-value",
     "unstable-device",
   ].map((code) => `finding ${code}: warning`),
+  // A ZFS pool is refused before a node plans its storage.
+  "finding not-in-release",
 ];
 
 test("every command, flag, route, field, code and metric of cb540977 still exists", () => {
   const current = listInterface();
-  const released = readCompressed("cb540977/interface.txt.gz").trimEnd().split("\n");
+  const released = readCompressed("cb540977/interface.txt.gz")
+    .trimEnd()
+    .split("\n")
+    // No node ever accepted a ZFS pool, so its fields are gone.
+    .filter((line) => !line.startsWith("document .zfs[]"));
   expect(released.filter((line) => !current.has(line)).toSorted()).toEqual(DELIBERATE_BREAKS.toSorted());
 });
 

@@ -39,7 +39,7 @@ export const createQuietCctlContext = (
   io: {
     out: () => undefined,
     err: () => undefined,
-    readStdin: async () => "",
+    readStdin: async () => Buffer.from(""),
     env: {},
     isTerminal: false,
     columns: 80,

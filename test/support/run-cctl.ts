@@ -79,7 +79,7 @@ export async function runCctl(
   const io: CommandIo = {
     out: print,
     err: printError,
-    readStdin: async () => options.stdin ?? "",
+    readStdin: async () => Buffer.from(options.stdin ?? ""),
     ...(options.answers === undefined
       ? {}
       : {

@@ -46,7 +46,7 @@ export async function createUiTestSite(clock: Clock = realClock) {
     const stopping = new AbortController();
     let said = "";
     const emit = (text: string): void => void (said += text);
-    const io = { out: emit, err: emit, readStdin: async () => "", isTerminal: false, columns: 80 };
+    const io = { out: emit, err: emit, readStdin: async () => Buffer.from(""), isTerminal: false, columns: 80 };
     const machine = {
       files: createRealFiles(),
       largeFiles: realLargeFiles,

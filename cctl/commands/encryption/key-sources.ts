@@ -6,6 +6,7 @@ import { type AppError, appError, fail } from "../../../lib/core/app-error.ts";
 import type { FlagSpec, ParsedArguments } from "../../../lib/core/arguments.ts";
 import { streamErrorToResult } from "../../../lib/core/byte-stream.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
+import { decodeLossily, decodeUserText, NOT_UTF8 } from "../../../lib/core/text.ts";
 import type { Secret } from "../../../lib/core/secret.ts";
 import { parseRecoveryKey } from "../../../luks/system/recovery-key.ts";
 import { readBackupKey } from "../../cli/backup-key.ts";
@@ -41,13 +42,16 @@ export async function readKeyFileFlag(
 ): Promise<Result<Secret | undefined, AppError>> {
   const file = flags.get(keyFileFlag.name);
   if (file === undefined) return ok(undefined);
-  const text =
-    file === "-" ? ok(await io.readStdin()) : await readUserText(files, file, { maxBytes: MAX_KEY_FILE_BYTES });
-  const encryption = text.ok ? findEncryption(text.value) : undefined;
+  const read = file === "-" ? ok(await io.readStdin()) : await files.read(file, { maxBytes: MAX_KEY_FILE_BYTES });
+  const encryption = read.ok ? findEncryption(decodeLossily(read.value)) : undefined;
   if (encryption !== undefined)
     return fail("key-file", `--key-file: the file ${encryption.reason}; nothing was sent`, { hint: encryption.hint });
-  if (text.ok) return parseRecoveryKey(text.value);
-  const reason = text.error.code === "ENOENT" ? "file not found" : `failed to read the file (${text.error.code})`;
+  if (read.ok) {
+    const text = decodeUserText(read.value);
+    if (text.ok) return parseRecoveryKey(text.value);
+    return fail("key-file", `--key-file: ${NOT_UTF8.message}; nothing was sent`, { hint: NOT_UTF8.hint });
+  }
+  const reason = read.error.code === "ENOENT" ? "file not found" : `failed to read the file (${read.error.code})`;
   return fail("key-file", `--key-file: ${reason}; nothing was sent`, {
     hint: "FILE must be the path of a file that contains the recovery key, not the key itself",
   });

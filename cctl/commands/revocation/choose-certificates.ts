@@ -17,7 +17,7 @@ import {
   formatCertificateHolders,
 } from "../../store/revocation-model.ts";
 import { INCOMPLETE_LEDGER_NOTE } from "./report.ts";
-import { readUserText } from "../../store/user-text.ts";
+import { readStdinText, readUserText } from "../../store/user-text.ts";
 
 export interface RevocationContext {
   readonly operatorCA: string;
@@ -90,7 +90,7 @@ async function byFile(
   file: string,
   revoker: RevocationContext,
 ): Promise<Result<readonly CertificateLedgerEntry[], AppError>> {
-  const text = file === "-" ? ok(await context.io.readStdin()) : await readUserText(context.files, file);
+  const text = file === "-" ? await readStdinText(context.io) : await readUserText(context.files, file);
   const entry = text.ok ? ledgerEntryFromPem(text.value, revoker.operatorCA) : text;
   if (entry.ok) return ok([entry.value]);
   return fail("certificate", `cannot revoke ${file}`, {

@@ -39,7 +39,7 @@ import {
   findScopes,
   isRevokedOn,
 } from "./revocations.ts";
-import { readUserText } from "../../store/user-text.ts";
+import { readStdinText, readUserText } from "../../store/user-text.ts";
 import {
   checkAllNodesWereReached,
   loadReachableNodes,
@@ -96,11 +96,11 @@ async function readKeysFromFlags(
   if ((file === undefined) === (line === undefined))
     return fail("usage", "pass exactly one of --file FILE and --key KEY");
   if (file === undefined) return parseSshPublicKeys(line ?? "", "--key");
-  if (file === "-") return parseSshPublicKeys(await context.io.readStdin(), "standard input");
-  const text = await readUserText(context.files, file);
+  const name = file === "-" ? "standard input" : file;
+  const text = file === "-" ? await readStdinText(context.io) : await readUserText(context.files, file);
   return text.ok
-    ? parseSshPublicKeys(text.value, file)
-    : fail("ssh-key", `failed to read ${file}`, { cause: text.error });
+    ? parseSshPublicKeys(text.value, name)
+    : fail("ssh-key", `failed to read ${name}`, { cause: text.error });
 }
 
 async function add(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {

@@ -48,7 +48,10 @@ export function ApplyTab({ node: { address: node, name, canChange } }: { node: O
       if (file.size > MAX_DOCUMENT_BYTES)
         return { outcome: err(`${file.name} is too large: a document must be at most 1 MiB`) };
       return readFileText(file).then(
-        (text) => ({ document: text, isTyped: false }),
+        (text) =>
+          text.includes("\0") || text.includes("\ufffd")
+            ? { outcome: err(`${file.name} is not UTF-8 text; save the file as UTF-8`) }
+            : { document: text, isTyped: false },
         () => ({ outcome: err(`failed to read ${file.name}`) }),
       );
     });
