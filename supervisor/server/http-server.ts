@@ -169,10 +169,6 @@ async function readBytes(
     if (next.done === true) return incoming.complete ? ok(undefined) : err("broken");
     size += next.value.length;
     if (size > limitBytes) return err("too-large");
-    // On a socket handed over from node:tls, Bun keeps reading without backpressure. With a slow disk the body would
-    // pile up in memory.
-    incoming.socket.pause();
-    const wantsMore = await consume(next.value).finally(() => incoming.socket.resume());
-    if (!wantsMore) return ok(undefined);
+    if (!(await consume(next.value))) return ok(undefined);
   }
 }

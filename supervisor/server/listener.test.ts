@@ -256,6 +256,17 @@ describe("deadlines", () => {
   }, 120_000);
 });
 
+test.each([
+  [Buffer.from("\ufeffcafé", "utf16le"), '"value":"café"'],
+  [Buffer.from("café", "latin1"), '"error":"not-utf8"'],
+])("decodes a body like a user's file (%#)", async (body, expected) => {
+  const socket = await client(alice);
+  socket.write(`POST /x HTTP/1.1\r\nhost: n\r\ncontent-length: ${body.length}\r\n\r\n`);
+  socket.write(body);
+  expect(Buffer.from(await readAll(socket, /\}\n/), "latin1").toString()).toContain(expected);
+  socket.destroy();
+});
+
 describe("size limits", () => {
   test("counts a body while it streams, with or without Content-Length", async () => {
     const known = await client(alice);

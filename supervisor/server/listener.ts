@@ -2,15 +2,14 @@
  * The API's two listeners: TLS 1.3 on a port, and the Unix socket. This file opens sockets itself, which
  * docs/architecture.md lists as an exception.
  *
- * `Bun.serve` and `node:https` do not give a handler the client certificate, so node:tls accepts the connections and
- * hands them to node:http. None of Node's timeouts fire on such sockets, so this file enforces them all. Only the
+ * The runtime's timeouts would also fire while the daemon is stalled, so this file enforces them all. Only the
  * certificate's bytes are taken from the runtime, because its `authorized` flag has been wrong.
  */
 import { chmodSync, readFileSync, rmSync, statSync } from "node:fs";
 import { createServer } from "node:http";
+import { createServer as createHttpsServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import { networkInterfaces } from "node:os";
-import { createServer as createTlsServer } from "node:tls";
 import type { TLSSocket } from "node:tls";
 
 import { createLastValueCache } from "../../lib/core/memoize.ts";
@@ -142,71 +141,66 @@ export function listenOnTls(options: TlsListenerOptions): Promise<ApiListener> {
   /** The timer runs only while there are connections, so that it does not wake an idle daemon. */
   let timeoutTimer: ReturnType<typeof setInterval> | undefined;
 
-  const httpServer = createServer({ ...NO_RUNTIME_TIMEOUTS, maxHeaderSize: limits.headBytes }, (incoming, outgoing) => {
-    const connection = connections.get(incoming.socket);
-    // Every socket is registered before it is handed to the HTTP server. If one is not, it must not be served.
-    if (connection === undefined) {
-      outgoing.destroy();
-      return;
-    }
-    const client =
-      connection.verdict?.identity.ok === true ? connection.verdict.identity.value.fingerprint : connection.address;
-    const count = inFlight.get(client) ?? 0;
-    inFlight.set(client, count + 1);
-    connection.inFlight += 1;
-    outgoing.on("close", () => {
-      const left = (inFlight.get(client) ?? 1) - 1;
-      if (left > 0) inFlight.set(client, left);
-      else inFlight.delete(client);
-      connection.inFlight -= 1;
-      connection.quietSince = now;
-      connection.bytesAtQuiet = connection.socket.bytesRead;
-      connection.headSince = undefined;
-    });
-    void serveRequest(incoming, outgoing, {
-      address: connection.address,
-      calledAt: connection.calledAt,
-      connection: connection.number,
-      recheck: (atMs) => options.authenticate(connection, atMs),
-      limits,
-      handle(request, context) {
-        if (context.caller.kind === "operator") connection.isAuthenticated = true;
-        const isTooMany = count >= limits.inFlightPerClient && getRequestPath(request) !== "/v1/health";
-        return isTooMany
-          ? toFetchResponse(tooManyRequests(limits.inFlightPerClient))
-          : options.handle(request, context);
-      },
-    });
-  });
-  handleMalformedRequests(httpServer, limits.headBytes);
-  // Like `allowHalfOpen` below, this leaves a half-closed connection to the TLS server's `end` handler.
-  Object.assign(httpServer, { httpAllowHalfOpen: true });
-
-  const server = createTlsServer(
-    {
-      cert: options.certificate,
-      key: options.privateKey,
-      ...TLS_SETTINGS,
-      allowHalfOpen: true,
-    },
-    (socket) => {
-      handshakes.get(connectionKey(socket))?.();
-      socket.on("error", () => socket.destroy());
-      // A client that half-closes right after its request, as a pipe into openssl does, still gets a response that is
-      // ready.
-      socket.once("end", () => setImmediate(() => socket.end()));
-      if (socket.isSessionReused()) {
-        socket.destroy();
+  const tls = { cert: options.certificate, key: options.privateKey, ...TLS_SETTINGS, allowHalfOpen: true };
+  const server = createHttpsServer(
+    { ...tls, ...NO_RUNTIME_TIMEOUTS, maxHeaderSize: limits.headBytes },
+    (incoming, outgoing) => {
+      const connection = connections.get(incoming.socket);
+      // Every socket is registered before it gets a request. If one is not, it must not be served.
+      if (connection === undefined) {
+        outgoing.destroy();
         return;
       }
-      const connection = admit(socket);
-      if (connection === undefined) return;
-      connections.set(socket, connection);
-      timeoutTimer ??= setInterval(closeLateConnections, TIMEOUT_CHECK_INTERVAL_MS);
-      socket.once("close", () => connections.delete(socket));
-      httpServer.emit("connection", socket);
+      const client =
+        connection.verdict?.identity.ok === true ? connection.verdict.identity.value.fingerprint : connection.address;
+      const count = inFlight.get(client) ?? 0;
+      inFlight.set(client, count + 1);
+      connection.inFlight += 1;
+      outgoing.on("close", () => {
+        const left = (inFlight.get(client) ?? 1) - 1;
+        if (left > 0) inFlight.set(client, left);
+        else inFlight.delete(client);
+        connection.inFlight -= 1;
+        connection.quietSince = now;
+        connection.bytesAtQuiet = connection.socket.bytesRead;
+        connection.headSince = undefined;
+      });
+      void serveRequest(incoming, outgoing, {
+        address: connection.address,
+        calledAt: connection.calledAt,
+        connection: connection.number,
+        recheck: (atMs) => options.authenticate(connection, atMs),
+        limits,
+        handle(request, context) {
+          if (context.caller.kind === "operator") connection.isAuthenticated = true;
+          const isTooMany = count >= limits.inFlightPerClient && getRequestPath(request) !== "/v1/health";
+          return isTooMany
+            ? toFetchResponse(tooManyRequests(limits.inFlightPerClient))
+            : options.handle(request, context);
+        },
+      });
     },
   );
+  handleMalformedRequests(server, limits.headBytes);
+  // Like `allowHalfOpen` above, this leaves a half-closed connection to the `end` handler below.
+  Object.assign(server, { httpAllowHalfOpen: true });
+
+  server.prependListener("secureConnection", (socket) => {
+    handshakes.get(connectionKey(socket))?.();
+    socket.on("error", () => socket.destroy());
+    // A client that half-closes right after its request, as a pipe into openssl does, still gets a response that is
+    // ready.
+    socket.once("end", () => setImmediate(() => socket.end()));
+    if (socket.isSessionReused()) {
+      socket.destroy();
+      return;
+    }
+    const connection = admit(socket);
+    if (connection === undefined) return;
+    connections.set(socket, connection);
+    timeoutTimer ??= setInterval(closeLateConnections, TIMEOUT_CHECK_INTERVAL_MS);
+    socket.once("close", () => connections.delete(socket));
+  });
   server.on("tlsClientError", (_error, socket) => socket.destroy());
   server.on("connection", (socket: Socket) => {
     const key = connectionKey(socket);
