@@ -121,8 +121,7 @@ const CUSTOM_KEYWORDS = Object.keys({
  */
 function describeRule(schema: Record<string, unknown>): void {
   const { rule, description } = schema as FieldMeta;
-  if (description !== undefined)
-    schema["description"] = (schema["description"] ?? "") + (rule === undefined ? "" : ` Rule: ${rule}.`);
+  if (description !== undefined) schema["description"] = description + (rule === undefined ? "" : ` Rule: ${rule}.`);
   for (const keyword of CUSTOM_KEYWORDS) delete schema[keyword];
 }
 
