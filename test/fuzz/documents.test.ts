@@ -49,7 +49,6 @@ test("generated documents are valid and cover every field of the schema", () => 
   for (let count = 0; count < 600; count++) {
     const { tree, secrets } = generateValidDocument(draw);
     const { findings } = parseDocument(JSON.stringify(tree), { nowMs: FUZZ_NOW_MS });
-    // The grammar has the fields that this release refuses as a whole, so that their rules are fuzzed too.
     expect(findings.filter(({ severity }) => severity === "error")).toEqual([]);
     collect(tree, "");
     if (secrets.length > 0) hasSecrets++;

@@ -77,6 +77,7 @@ export function storage(generator: GeneratorState): PlainMap {
     ),
     ...(raid.length === 0 && bare === undefined ? {} : { raid: [...raid, ...(bare ?? [])] }),
     ...seldom(generator, "luks", () => [...list(generator, 2, volume), ...onArray]),
+    ...seldom(generator, "zfs", () => []),
     ...seldom(generator, "install", () => ({
       disk: device(generator),
       ...maybe(generator, "mirror", () => device(generator)),
