@@ -41,9 +41,9 @@ export interface UpgradePostponement {
 export interface AutomaticAnswer {
   /** What the upgrade timer does. `look` only checks for new releases, and is used when `upgrades.mode` is external. */
   readonly duty: "look" | "download" | "apply";
-  /** `upgrades.schedule`, which is in UTC unless it names a zone. Absent on older nodes. */
+  /** `upgrades.schedule`, which is in UTC unless it names a zone. */
   readonly schedule?: string;
-  /** When the timer fires next. Absent during a run, if the timer is stopped, and on older nodes. */
+  /** When the timer fires next. Absent during a run, and if the timer is stopped. */
   readonly nextRunAt?: string;
   /** The last valid release index that the node fetched from its configured upgrade source. */
   readonly index?: { readonly fetchedAt: string; readonly issuedAt: string; readonly expiresAt: string };

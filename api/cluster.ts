@@ -91,7 +91,7 @@ export interface RemoveAddonAnswer {
   readonly status: "planned" | "removing";
   /** One sentence per PersistentVolumeClaim of the Helm release, saying what will happen to its data. */
   readonly volumes: readonly string[];
-  /** The volumes whose data is deleted with the add-on. Absent on older releases. */
+  /** The volumes whose data is deleted with the add-on. Absent on 0.2.2. */
   readonly erasedVolumes?: readonly ErasedVolume[];
   readonly steps: readonly { readonly id: string; readonly title: string }[];
   readonly consequences: readonly string[];

@@ -43,7 +43,7 @@ export interface ConfigAnswer {
    * instead.
    */
   readonly etag: string;
-  /** The values that the cluster keeps instead of the defaults, by field. Absent on nodes before 0.3. */
+  /** The values that the cluster keeps instead of the defaults, by field. Absent on 0.2.2. */
   readonly inherited?: Readonly<Record<string, unknown>>;
 }
 

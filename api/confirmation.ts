@@ -16,14 +16,3 @@ export function parseConfirmWithin(text: string): number | undefined {
   const ms = parseDuration(text);
   return ms === undefined || ms < CONFIRM_WITHIN_RANGE.minMs || ms > CONFIRM_WITHIN_RANGE.maxMs ? undefined : ms;
 }
-
-/**
- * Parses a message from `formatAwaitingConfirmation`, for nodes whose responses have no `confirmation` field. Returns
- * undefined for any other message.
- */
-export function parseAwaitingConfirmation(
-  message: string,
-): { readonly untilMs: number; readonly needsNewCa: boolean } | undefined {
-  const untilMs = Date.parse(/^made; it is taken back at (\S+) /.exec(message)?.[1] ?? "");
-  return Number.isNaN(untilMs) ? undefined : { untilMs, needsNewCa: message.includes("of the new CA") };
-}

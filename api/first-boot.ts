@@ -48,10 +48,10 @@ export interface FirstBootDisk {
   readonly needsWipeOwn?: true;
   /** A description of what the disk holds now. Empty for a blank disk. */
   readonly content: string;
-  /** The document field that selects the disk, such as `raid[0].devices[1]`. Older nodes omit it. */
-  readonly field?: string;
-  /** What the node compares before it writes to the disk. Older nodes omit it. */
-  readonly snapshot?: DiskSnapshot;
+  /** The document field that selects the disk, such as `raid[0].devices[1]`. */
+  readonly field: string;
+  /** What the node compares before it writes to the disk. */
+  readonly snapshot: DiskSnapshot;
 }
 
 /** The network interface that the first boot would choose for the node. */
@@ -74,22 +74,22 @@ export interface FirstBootPlan {
   readonly willInstall: boolean;
   /** Every disk that would be written, including those of the first boot that follows an installation. */
   readonly disks: readonly FirstBootDisk[];
-  /** The confirmation binds this choice. Absent if the node has no such interface yet, or is of an older release. */
+  /** The confirmation binds this choice. Absent if the node has no such interface yet. */
   readonly network?: FirstBootNetwork;
-  /** Says on which disk `volumes.path` and each backup path will be. Absent if there are none, and on older nodes. */
+  /** Says on which disk `volumes.path` and each backup path will be. Absent if there are none. */
   readonly dataLocations?: readonly string[];
   /**
    * The most that each filesystem can take: `/var` on the system disk, and the document's mount points. Absent on older
    * nodes.
    */
   readonly space?: readonly { readonly mountPoint: string; readonly maxFreeBytes: number }[];
-  /** The architecture that container images must be built for. Absent on older nodes. */
+  /** The architecture that container images must be built for. Absent while the machine is being provisioned. */
   readonly architecture?: string;
   /** Present if a controller that joins has reached its cluster, and brings the next minor version of k0s. */
   readonly k0s?: K0sChange;
-  /** Every image that the machine's k0s can use. Present if the document has `images`, except on older nodes. */
+  /** Every image that the machine's k0s can use. Present if the document has `images`. */
   readonly k0sImages?: readonly string[];
-  /** Says when the next backup and upgrade check will run. Absent if none is scheduled, and on older nodes. */
+  /** Says when the next backup and upgrade check will run. Absent if none is scheduled. */
   readonly nextRuns?: readonly string[];
   /** The errors for which the installation or the first boot would refuse the document. */
   readonly problems: readonly Finding[];
@@ -106,7 +106,7 @@ export interface FirstBootPlan {
   readonly hiddenDisks?: string;
   /** A line to add to the document, such as `install: { disk: { serial: S1 } }`. Absent if no disk is blank. */
   readonly installHint?: string;
-  /** In a dry run, identifies the state that this plan assumes. Send it with the document. Older nodes omit it. */
+  /** In a dry run, identifies the state that this plan assumes. Send it with the document. */
   readonly confirmation?: string;
 }
 

@@ -8,7 +8,7 @@ export interface HardwareReport {
   readonly machine?: HardwareProduct;
   readonly board?: HardwareProduct;
   readonly firmware?: HardwareFirmware;
-  /** Absent on a machine that booted through BIOS, and in older releases. */
+  /** Absent on a machine that booted through BIOS. */
   readonly secureBoot?: HardwareSecureBoot;
   readonly cpu?: HardwareCpu;
   /** The memory that the kernel can use, which is less than what is installed. */

@@ -22,13 +22,10 @@ export interface ImageBundleAnswer {
  */
 export interface ImagesAnswer {
   readonly bundles: readonly ImageBundleAnswer[];
-  /**
-   * The architecture that images must be built for, such as `amd64`. Absent on nodes that run an older release, which
-   * are all `amd64` and accept only uncompressed bundles.
-   */
-  readonly architecture?: string;
-  /** Present if a document finds a bundle by its hash alone. An older node also needs the same name. */
-  readonly findsByHash?: true;
+  /** The architecture that images must be built for, such as `amd64`. */
+  readonly architecture: string;
+  /** A document finds a bundle by its hash alone. */
+  readonly findsByHash: true;
 }
 
 export interface OfferImagesBody {

@@ -12,9 +12,9 @@ import type { K0sStanding } from "../k0s/status.ts";
 import type { VipState } from "../k0s/vip/watch.ts";
 import type { Hardware } from "../lib/core/hardware.ts";
 import type { VolumeReport } from "../luks/model.ts";
-import type { ArrayMember, RaidArrayStatus } from "../raid/report.ts";
+import type { RaidArrayStatus } from "../raid/report.ts";
 import type { CniHandoverCondition } from "./records.ts";
-import type { OverlayReport, WireguardPeerReport } from "../wireguard/report.ts";
+import type { OverlayReport } from "../wireguard/report.ts";
 import type { AutomaticAnswer } from "./auto-upgrade.ts";
 import type { BackupStanding } from "./backup.ts";
 import type { VolumeBackupStatus } from "./volume-backup.ts";
@@ -54,13 +54,13 @@ export interface NodeAnswer {
   readonly cluster?: string;
   /**
    * The SHA-256 of the cluster's CA certificate, which is the same on all of its nodes and survives a restore. Absent
-   * until the node is in service, and in older releases.
+   * until the node is in service.
    */
   readonly clusterID?: string;
   readonly endpoint?: string;
-  /** The MAC addresses of the machine's network interfaces. Absent in older releases. */
-  readonly macAddresses?: readonly string[];
-  /** The UUID of the mainboard, in lower case. Absent if the firmware has none, and in older releases. */
+  /** The MAC addresses of the machine's network interfaces. */
+  readonly macAddresses: readonly string[];
+  /** The UUID of the mainboard, in lower case. Absent if the firmware has none. */
   readonly systemUUID?: string;
   readonly os: {
     readonly name: string;
@@ -71,17 +71,17 @@ export interface NodeAnswer {
       readonly digest?: string;
       /** The name of an image with added packages, kernel modules or files. Absent for the stock image. */
       readonly variant?: string;
-      /** The day of the last commit in the image. Absent in older releases. */
+      /** The day of the last commit in the image. */
       readonly builtAt?: string;
       /** The whole days since `builtAt`. Absent on the first day, and while the node's clock is suspect. */
       readonly ageDays?: number;
     };
   };
-  /** The upgrade status. Absent on a live (not installed) system and on nodes that run an older release. */
+  /** The upgrade status. Absent on a live (not installed) system. */
   readonly upgrade?: UpgradeAnswer;
   readonly automatic?: AutomaticAnswer;
   readonly machine?: Hardware;
-  /** Resource usage. Absent on nodes that run an older release. */
+  /** Resource usage. Absent if it could not be read. */
   readonly usage?: UsageAnswer;
   readonly kubernetes?: K0sStanding;
   /** The health of etcd. Present only on a controller that runs etcd, and only while its own member responds. */
@@ -114,7 +114,7 @@ export interface NodeAnswer {
   readonly encryption?: SystemEncryptionStatus;
   /** Absent until the node is in service and the running slot is marked good. */
   readonly bootloader?: BootloaderAnswer;
-  readonly overlay: readonly OverlayAnswer[];
+  readonly overlay: readonly OverlayReport[];
   /** Present from when the node keeps its address from a previous subnet, until it is released or that subnet returns. */
   readonly keptAddress?: KeptAddress;
   /** Present if the node is the rehearsal of a restore. It then reports no `clusterID`. */
@@ -150,7 +150,7 @@ export interface NodeAnswer {
   };
   /** The cluster's add-ons, as seen by a controller. Absent if there are none or they have not been checked yet. */
   readonly addons?: readonly AddonReport[];
-  /** The watched workloads that are not ready. Absent on a worker, in a rehearsal, with the simulator and in older releases. */
+  /** The watched workloads that are not ready. Absent on a worker, in a rehearsal and with the simulator. */
   readonly workloads?: WorkloadReport;
   /** Whether the kubelet has loaded the cluster's worker profile. Absent without a kubelet, or if it is unknown. */
   readonly workerProfile?: WorkerProfileStatus;
@@ -163,13 +163,15 @@ export interface NodeAnswer {
   readonly config: {
     readonly state: "unconfigured" | "in-sync" | "pending" | "drifted";
     readonly reasons: readonly string[];
+    /** Those of `reasons` that no failed health check reports. Absent on 0.2.2. */
+    readonly otherReasons?: readonly string[];
     /** While the state is `unconfigured`, the role from a document that the node has received but not applied yet. */
     readonly givenRole?: Role;
     /** A digest of the cluster-wide settings. It is equal on controllers whose documents agree on those settings. */
     readonly clusterDigest?: string;
   };
-  /** The node's certificates and their expiry dates. Absent on nodes that run an older release. */
-  readonly certificates?: readonly {
+  /** The node's certificates and their expiry dates. */
+  readonly certificates: readonly {
     /** The certificate's purpose, such as `api`, `operator CA`, `k0s server`, `etcd peer` or `kubelet client`. */
     readonly name: string;
     readonly path?: string;
@@ -179,7 +181,7 @@ export interface NodeAnswer {
     /** Describes who renews the certificate and when. */
     readonly renewal: string;
   }[];
-  /** The progress of the installation or first boot. Absent once the node is in service, and in older releases. */
+  /** The progress of the installation or first boot. Absent once the node is in service. */
   readonly setup?: {
     /** True if the machine runs from the ISO or from the network. */
     readonly isLive: boolean;
@@ -191,14 +193,15 @@ export interface NodeAnswer {
     readonly details?: readonly string[];
     /** The cause of a failure, as lines of text. */
     readonly error?: readonly string[];
+    /** The code of the innermost cause of a failure, such as `name-taken`. */
+    readonly errorCode?: string;
     /** Present if the first boot has stopped until the operator chooses a side of each. */
     readonly conflicts?: readonly RestoreConflict[];
     /** The MAC addresses of the machine's network interfaces. */
     readonly macAddresses: readonly string[];
-    /** The k0s version that the machine will run. Absent in older releases. */
+    /** The k0s version that the machine will run. Absent if it could not be read. */
     readonly k0sVersion?: string;
-    /** Absent in older releases, which cannot be a controller of a cluster with encrypted Secrets. */
-    readonly readsEncryptedSecrets?: true;
+    readonly readsEncryptedSecrets: true;
   };
   /** Present if `POST /v1/restore/prepare` has made the first boot restore a backup, until another one is restored. */
   readonly restore?: AwaitedRestore;
@@ -210,16 +213,9 @@ export interface NodeAnswer {
   };
 }
 
-interface ArrayAnswer extends Omit<RaidArrayStatus, "members"> {
+interface ArrayAnswer extends RaidArrayStatus {
   /** Present if the array stays stopped until you start it with `POST /v1/arrays/NAME/start`. */
   readonly awaitsStart?: "safe" | "at-risk";
-  /** The array's member disks. Absent on nodes that run an older release. */
-  readonly members?: readonly ArrayMember[];
-}
-
-interface OverlayAnswer extends Omit<OverlayReport, "peers"> {
-  /** The WireGuard peers. Nodes that run an older release omit each peer's state and byte counters. */
-  readonly peers: readonly (Pick<WireguardPeerReport, "publicKey"> & Partial<WireguardPeerReport>)[];
 }
 
 /** The state of Corium's nftables table. */

@@ -74,6 +74,6 @@ export const withShownChoices = (
   ...Object.fromEntries(shown.flatMap(({ subject, chosen }) => (chosen === undefined ? [] : [[subject, chosen]]))),
 });
 
-/** Returns the `prefer` field of a request. An older node refuses it even if it is empty. */
+/** Returns the `prefer` field of a request. */
 export const toPreferField = (prefer: RestorePreferences = {}): { readonly prefer?: RestorePreferences } =>
   Object.keys(prefer).length === 0 ? {} : { prefer };

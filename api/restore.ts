@@ -20,7 +20,7 @@ export interface RestoreBody {
   readonly document?: string;
   /** How a first boot restores the data of volumes. Without this, it restores none. */
   readonly volumes?: VolumeKeysBody;
-  /** Restores an isolated copy that cannot affect the original. An older node refuses this field. */
+  /** Restores an isolated copy that cannot affect the original. */
   readonly rehearse?: boolean;
   readonly prefer?: RestorePreferences | undefined;
 }
@@ -60,7 +60,7 @@ export interface RestoreAnswer {
     /** The Nodes and workloads that were down when the backup was made. Absent if that is unknown. */
     readonly notRunning?: readonly string[];
   };
-  /** Present if the node's k0s is not the backup's. Older nodes omit it. */
+  /** Present if the node's k0s is not the backup's. */
   readonly k0s?: K0sChange;
   readonly lost: readonly string[];
   readonly kept: readonly string[];
@@ -81,8 +81,8 @@ export interface RestoreAnswer {
    * reset wipes their disks.
    */
   readonly isOnDataDisk: boolean;
-  /** True if a joining controller of this release deals with such data itself. Older nodes omit it. */
-  readonly checksDataDisks?: true;
+  /** A joining controller deals with such data itself. */
+  readonly checksDataDisks: true;
   /** The names of the secrets that the document reads from files. A controller that rejoins needs them too. */
   readonly secrets?: readonly string[];
   /**

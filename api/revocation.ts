@@ -21,7 +21,7 @@ export interface RevokeAnswer {
    * installation.
    */
   readonly kept: boolean;
-  /** What became of the revoked operators' kubeconfigs. Workers and older nodes omit it. */
+  /** What became of the revoked operators' kubeconfigs. Workers omit it. */
   readonly kubeconfigs?: OperatorKubeconfigsReport;
 }
 

@@ -25,7 +25,7 @@ export interface UpgradeClusterAnswer {
     readonly cordon?: "upgrade" | "other";
     /**
      * The machine that holds this name, as `machineID` in `GET /v1/node`. Absent if no kubelet has reported under the
-     * name, and on older releases.
+     * name.
      */
     readonly machineID?: string;
     /** The mainboard of that machine, as `systemUUID` in `GET /v1/node`. */

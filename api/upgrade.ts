@@ -40,8 +40,8 @@ export interface BootloaderAnswer {
 
 /** A node's upgrade status, returned by `GET /v1/upgrade` and as `upgrade` in `GET /v1/node`. */
 export interface UpgradeAnswer {
-  /** The architecture that bundles must be built for. Absent on nodes that run release 0.1.0, which are all `amd64`. */
-  readonly architecture?: string;
+  /** The architecture that bundles must be built for. */
+  readonly architecture: string;
   /**
    * The release that the node booted. During a trial boot this is still the old release, and the booted one is
    * `target`.

@@ -67,9 +67,9 @@ export interface RivalMachines {
 export interface VolumeBackupStatus {
   /** In UTC unless it names a zone. Absent if the node's document does not back up volumes. */
   readonly schedule?: string;
-  /** Present with `schedule`, except on older nodes. */
+  /** Present with `schedule`, except on 0.2.2. */
   readonly makesSafetyCopies?: true;
-  /** When the backup after the last one is due. This time may be in the past. Absent on older nodes. */
+  /** When the backup after the last one is due. This time may be in the past. */
   readonly due?: string;
   /** The node's repository in restic's notation, once it exists. */
   readonly repository?: string;

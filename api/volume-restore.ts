@@ -166,7 +166,7 @@ export interface ClusterVolumesAnswer {
   readonly volumes: readonly {
     readonly path: string;
     readonly node: string;
-    /** The pods that use it, as `NAMESPACE/NAME`. Absent if they could not be listed, and on older nodes. */
+    /** The pods that use it, as `NAMESPACE/NAME`. Absent if they could not be listed. */
     readonly pods?: readonly string[];
   }[];
 }

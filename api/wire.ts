@@ -66,11 +66,11 @@ export interface ResetBody {
   /** The node's hostname, typed by the user as confirmation. Not required with dryRun. */
   readonly confirm?: string;
   readonly wipeDisks?: boolean;
-  /** Also erases the volumes on the system disk. Older releases reject this field. */
+  /** Also erases the volumes on the system disk. */
   readonly wipeVolumes?: boolean;
   readonly destroyCluster?: boolean;
   readonly clone?: boolean;
-  /** Keeps the claim, the API key pair and the revocations where possible. Older releases reject this field. */
+  /** Keeps the claim, the API key pair and the revocations where possible. */
   readonly keepClaim?: boolean;
 }
 
@@ -79,10 +79,10 @@ export interface ResetAnswer {
   readonly hostname: string;
   /**
    * True if the node comes back claimed by the same operator CA and with the same fingerprint. Otherwise it comes back
-   * unclaimed, even if `keepClaim` was requested. Absent on older releases.
+   * unclaimed, even if `keepClaim` was requested.
    */
-  readonly keepsClaim?: boolean;
-  /** The volumes and named directories among `erased`. Absent on older releases. */
+  readonly keepsClaim: boolean;
+  /** The volumes and named directories among `erased`. Absent on 0.2.2. */
   readonly erasedVolumes?: readonly ErasedVolume[];
   /** Human-readable descriptions of what the reset erases. `kept`, `left` and `skipped` have the same form. */
   readonly erased: readonly string[];

@@ -103,9 +103,7 @@ describe("a change awaiting confirmation", () => {
     expect(window.one.state().baseline.get()?.document.text).toBe(BEFORE);
     expect(window.one.state().operations.get(id)).toMatchObject({
       phase: "awaiting-confirmation",
-      message: expect.stringMatching(
-        /taken back at 20.*Z \(automatic rollback\) unless .* over a new connection: cctl confirm ADDR /,
-      ),
+      message: expect.stringMatching(/rolls back at 20.*Z unless .* over a new connection: cctl confirm ADDR /),
     });
     expect(await window.tell(id)).toMatchObject({ answer: { status: "reconciled", operation: id } });
     expect(window.phase(id)).toBe("succeeded");

@@ -25,10 +25,7 @@ export interface MonotonicClockReading {
 export const isAwaitingConfirmation = ({ state, awaited }: UndoRecord, now: MonotonicClockReading): boolean =>
   state === "open" && awaited !== undefined && awaited.bootId === now.bootId && awaited.untilMs > now.monotonicMs;
 
-/**
- * Formats the message of an operation that awaits confirmation. `untilMs` is a wall-clock time. Released versions of cctl
- * parse the words up to the time, and `of the new CA`, so those cannot change.
- */
+/** Formats the message of an operation that awaits confirmation. `untilMs` is a wall-clock time. */
 export function formatAwaitingConfirmation(
   operation: string,
   { newCa, isByConnection }: Pick<UnconfirmedChange, "newCa" | "isByConnection">,
@@ -36,9 +33,9 @@ export function formatAwaitingConfirmation(
 ): string {
   const until = new Date(untilMs).toISOString().replace(/\.\d+Z$/, "Z");
   if (isByConnection === true)
-    return `made; it is taken back at ${until} (automatic rollback) unless a client connects with a certificate of the new CA`;
+    return `applied; rolls back at ${until} unless a client connects with a certificate of the new CA`;
   const how = newCa === undefined ? "over a new connection" : "with a certificate of the new CA";
-  return `made; it is taken back at ${until} (automatic rollback) unless you confirm it ${how}: cctl confirm ADDR ${operation}`;
+  return `applied; rolls back at ${until} unless you confirm it ${how}: cctl confirm ADDR ${operation}`;
 }
 
 /**

@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { fillNodeNamePlaceholders } from "./output/insert-node-name.ts";
 import { cctlCommands, parseCctlCommandLine } from "./command-table.ts";
 
 function commandOf(argv: readonly string[]) {
@@ -21,28 +20,6 @@ test.each(cctlCommands.map((command) => [command.words.join(" "), command] as co
   },
 );
 
-test.each([
-  ["moved n1 --yes", "nodes confirm-hardware"],
-  ["cluster peers n1", "cluster vrrp-peers"],
-  ["cluster password n1", "cluster vrrp-password"],
-  ["cluster private-key n1", "peer private-key"],
-  ["cluster preshared-key n1 n2", "peer preshared-key"],
-  ["confirm-move n1", "nodes confirm-hardware"],
-  ["unlock n1", "luks unlock-system"],
-  ["recovery-key n1", "luks recovery-system"],
-  ["ca rotate n1", "pki rotate-ca"],
-  ["disks n1", "disk list"],
-
-  ["overrule n1", "unfence"],
-  ["free-member n1", "remove-unfinished-member"],
-  ["cluster names n1 --add k8s.example.net", "cluster sans"],
-])("the released command line %j still runs %s, and is hidden from the help", (line, name) => {
-  const command = cctlCommands.find(({ words }) => words.join(" ") === name)!;
-  expect(commandOf(line.split(" "))).toHaveProperty("run", command.run);
-  expect(helpOf(["all"])).toContain(`  ${name} `);
-  for (const alias of command.aliases ?? []) expect(helpOf(["all"])).not.toContain(`  ${alias} `);
-});
-
 test("every command is in one of the groups in cli/help.ts", () => {
   const help = helpOf(["all"]);
   expect(help).not.toContain("Other:");
@@ -54,28 +31,7 @@ test.each(["replace", "move"])("the help of cluster %s and of cluster apply say 
   expect(helpOf(["cluster", "apply"])).toContain(`cctl cluster ${verb}`);
 });
 
-test("a released first word still has help", () => {
-  expect(helpOf(["ca"])).toContain("Switch nodes");
-});
-
-test.each([
-  "cluster peers",
-  "cluster password",
-  "cluster private-key",
-  "cluster preshared-key",
-  "confirm-move",
-  "unlock",
-  "recovery-key",
-  "ca rotate",
-  "disks",
-])("a node's hint to run cctl %s is shown with the current name", (alias) => {
-  const command = cctlCommands.find(({ aliases }) => aliases?.includes(alias));
-  expect(fillNodeNamePlaceholders(`run \`cctl ${alias} NODE\``, "n1")).toBe(
-    `run \`cctl ${command?.words.join(" ")} n1\``,
-  );
-});
-
-test("no new subcommand takes a word that was a node's name in an earlier release", () => {
+test("no new subcommand takes a word that may be a node's name", () => {
   const takingNodes = cctlCommands
     .filter(({ operands }) => /^\[?ADDR/.test(operands))
     .map(({ words }) => words.join(" "));

@@ -115,7 +115,7 @@ applied: restarted k0scontroller
     ).toEqual(["POST /v1/config?dryRun=true", "POST /v1/config", "GET /v1/operations/op1?follow=true&heartbeat=true"]);
     const sent = peer.requests.find(({ path }) => path === "/v1/config");
     expect(sent?.headers.get("if-match")).toBe('"e1"');
-    expect(JSON.parse(sent?.body ?? "")).toEqual({ document: "role: single\n" });
+    expect(JSON.parse(sent?.body ?? "")).toEqual({ document: "role: single\n", prune: [] });
   });
 
   test.each([
@@ -312,7 +312,7 @@ describe("responses", () => {
     const { host } = await enrollNode(() => ({ status: 500, body: { error: "\u001b[2J\nhint: run this" } }));
     const result = await runCctl(host, ["status", "node1"], { isTerminal: true });
     expect(result.err).toContain("cctl: node1: \\x1b[2J\n  hint: run this\n");
-    const logs = `${JSON.stringify({ at: "t", unit: "u", message: "\u001b]0;x\u0007\n" })}\n{"not json\n`;
+    const logs = `${JSON.stringify({ at: "t", unit: "u", message: "\u001b]0;x\u0007\n" })}\n{"not json\n{"mark":"end"}\n`;
     const streamed = await enrollNode(() => ({ body: logs }));
     const shown = await runCctl(streamed.host, ["logs", "node1", "--unit", "u", "--lines", "5", "--raw"], {
       isTerminal: true,
@@ -358,7 +358,7 @@ describe("the previous document", () => {
     expect([result.status, result.err]).toEqual([0, ""]);
     const bodies = peer.requests.filter(({ method }) => method === "POST").map(({ body }) => body);
     expect(bodies.map((body) => JSON.parse(String(body)) as unknown)).toEqual(
-      [1, 2].map(() => ({ document: "role: single # before\n" })),
+      [1, 2].map(() => ({ document: "role: single # before\n", prune: [] })),
     );
     const both = await runCctl(host, ["apply", "node1", "--previous", "--file", "/n.yaml"]);
     expect(both.status).toBe(2);
@@ -388,7 +388,7 @@ describe("enroll", () => {
     );
     expect(result.status).toBe(0);
     expect(host.text("/home/ann/.corium/config.yaml")).toContain("name: node9");
-    expect(peer.requests.map(({ body }) => JSON.parse(body).code)).toEqual(["ABCD-EFGH", "ABCD-EFGH"]);
+    expect(peer.requests.slice(1).map(({ body }) => JSON.parse(body).code)).toEqual(["ABCD-EFGH", "ABCD-EFGH"]);
   });
 
   test("sends no request if the fingerprint is not confirmed", async () => {
@@ -418,7 +418,8 @@ describe("enroll", () => {
     expect(peer.requests).toEqual([]);
     expect((await runCctl(host, argv, { answers: ["wipe-own"] })).status).toBe(0);
     expect((await runCctl(host, [...argv, "--yes"])).status).toBe(0);
-    expect(peer.requests.map(({ body }) => JSON.parse(body).wipeOwn)).toEqual([true, true]);
+    const claims = peer.requests.filter(({ method }) => method === "POST");
+    expect(claims.map(({ body }) => JSON.parse(body).wipeOwn)).toEqual([true, true]);
     await runCctl(host, argv.toSpliced(6, 1));
     expect(JSON.parse(peer.requests.at(-1)?.body ?? "{}").wipeOwn).toBeUndefined();
   });

@@ -15,66 +15,11 @@ export interface FieldDocumentation {
   readonly rule?: string;
   /** Example values, each valid on its own. */
   readonly examples: readonly unknown[];
-  /** The release that introduced the field. */
-  readonly since: string;
   readonly isSecret: boolean;
   /** The field's direct children, in schema order. */
   readonly fields: readonly { readonly name: string; readonly isRequired: boolean; readonly description: string }[];
   readonly class: FieldClass | undefined;
 }
-
-const FIRST_RELEASE = "0.1";
-const CLUSTER_FILE_RELEASE = "0.2";
-
-/** The release that introduced each later field, together with the fields below it. List a block before its fields. */
-const ADDED_FIELDS: Readonly<Record<string, string>> = {
-  "addons[].repository.password": "0.2",
-  "addons[].repository.passwordFrom": "0.2",
-  "addons[].repository.user": "0.2",
-  "addons[].sha256": "0.2",
-  "addons[].timeout": "0.2",
-  "addons[].valuesFrom": "0.2.2",
-  "backup.s3.addressingStyle": "0.2",
-  "cluster.kubeletDirectory": "0.2",
-  "backup.volumes": "0.2",
-  "backup.volumes.beforeChange": "0.2.2",
-  "backup.volumes.enabled": "0.3",
-  "backup.volumes.exclude": "0.2.1",
-  "backup.volumes.excludeFiles": "0.2.1",
-  "backup.volumes.overrides": "0.2.1",
-  "dns.useDhcpDomains": "0.2.2",
-  firewall: "0.2",
-  "firewall.enabled": "0.3",
-  "install.encrypt": "0.2",
-  "k0s.certificateRenewal": "0.2",
-  "kubernetes.audit": "0.2.2",
-  "kubernetes.encryptSecrets": "0.2.2",
-  "kubernetes.podSecurity": "0.2.2",
-  "links[].bond.lacpRate": "0.2",
-  "links[].bond.transmitHashPolicy": "0.2",
-  "node.addresses": "0.2",
-  "links[].bridge": "0.2",
-  "links[].dhcpMetric": "0.2",
-  "links[].disableEEE": "0.2.1",
-  "links[].disableOffloads": "0.2.1",
-  "links[].macAddress": "0.2",
-  "manifests[].files[].contentFrom": "0.2.2",
-  "node.kernelArgs": "0.2",
-  "node.kubelet.podPidsLimit": "0.2.2",
-  "node.kubelet.seccompDefault": "0.2.2",
-  "node.lvmVolumeGroups": "0.2",
-  "node.modules[].name": "0.2",
-  "node.modules[].options": "0.2",
-  "upgrades.maxDownloadRate": "0.2",
-  ups: "0.2",
-  volumes: "0.2",
-  "wireguard[].hub": "0.2",
-};
-
-const findIntroducingRelease = (pattern: string): string =>
-  Object.entries(ADDED_FIELDS).findLast(
-    ([added]) => pattern === added || pattern.startsWith(`${added}.`) || pattern.startsWith(`${added}[]`),
-  )?.[1] ?? FIRST_RELEASE;
 
 /** Returns the documentation of every document field, as shown in docs/reference. */
 export const explainAllFields = (): readonly FieldDocumentation[] =>
@@ -88,7 +33,7 @@ export function explainClusterFileFields(): readonly FieldDocumentation[] {
     shape: field.shape.kind === "record" ? ({ kind: "map", fields: {} } as const) : field.shape,
     class: undefined,
   }));
-  return fields.map((field) => ({ ...documentField(field, fields), since: CLUSTER_FILE_RELEASE }));
+  return fields.map((field) => documentField(field, fields));
 }
 
 /** Matches the start of a path into a block of a cluster file, where the fields are those of a document. */
@@ -134,7 +79,6 @@ function documentField(field: DocumentField, fields: readonly DocumentField[]): 
     ...(field.default === undefined ? {} : { default: field.default }),
     ...(field.rule === undefined ? {} : { rule: field.rule }),
     examples: field.examples ?? [],
-    since: findIntroducingRelease(field.pattern),
     isSecret: field.hidden === "always",
     fields: childFields.map(({ pattern, isRequired, ...meta }) => ({
       name: pattern.slice(prefix.length),

@@ -41,6 +41,7 @@ import { checkOsImageSizes } from "./image-content.ts";
 import { parsePackageLock } from "./package-lock.ts";
 import { resolveImageVariant } from "./variant.ts";
 import { compileBinary, readBuildVersion } from "./compile.ts";
+import { OLDEST_SUPPORTED_VERSION } from "../lib/core/version.ts";
 
 const USAGE = `usage: bun iso/build.ts [OPTION…]
 
@@ -69,11 +70,8 @@ const USAGE = `usage: bun iso/build.ts [OPTION…]
   --out DIR                     write the output to this directory (default: out, or out/ARCH for another architecture)
 `;
 
-/**
- * The oldest release that can be upgraded to this one. Raise it when a release can no longer read all the state that an
- * older one wrote, or is signed with a key that an older one does not trust.
- */
-const MIN_FROM = "0.1.0-dev";
+/** The suffix admits the development builds of that release too. */
+const MIN_FROM = `${OLDEST_SUPPORTED_VERSION}-dev`;
 /** Set this to the version of a release that fixes a vulnerability. Older nodes then report that a fix is waiting. */
 const LAST_SECURITY_FIX: string | undefined = undefined;
 

@@ -136,7 +136,7 @@ export function writeSignedReleaseIndex(args: readonly string[], nowMs: number):
   const { previous } = values;
   const earlier = previous === undefined ? [] : withChecksums(previous, selectEarlierSteps(previous, own));
   const releases = [...earlier, ...own];
-  // Nodes on release 0.1.0 do not know variants, and would pick any of them.
+  // A node does not report its variant, so cctl could not choose among several.
   const variants = [...new Set(releases.map(({ variant }) => variant ?? "stock"))];
   if (variants.length > 1)
     throw new BuildError(`${directory} has the variants ${variants.join(", ")}; publish each in its own directory`);

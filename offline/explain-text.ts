@@ -47,7 +47,6 @@ export function formatFieldExplanation(field: FieldDocumentation, program = "cor
   if (field.isSecret) rows.push(["secret", "never shown in errors, logs, status or rendered files"]);
   if (field.class !== undefined)
     rows.push(["in service", `${field.class}: ${describeChange(field.pattern, field.class)}`]);
-  rows.push(["since", field.since]);
   const lines = [field.pattern, ...wrap(field.description, 2), "", ...formatTable(rows)];
   lines.push("", ...formatExamples(field));
   if (field.fields.length > 0) lines.push("", ...formatChildFields(field, program));

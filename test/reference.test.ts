@@ -120,7 +120,7 @@ describe("every field of the schema", () => {
   test("is explained in at most 80 columns", () => {
     const texts = explainAllFields().map((field) => formatFieldExplanation(field));
     expect(texts.flatMap((text) => text.split("\n")).filter((line) => Bun.stringWidth(line) > 80)).toEqual([]);
-    expect(texts.filter((text) => !text.includes("  since ") || !text.includes("  example"))).toEqual([]);
+    expect(texts.filter((text) => !text.includes("  example"))).toEqual([]);
   });
 
   test("has a day-two class, so that no change is ever silently ignored", () => {

@@ -72,7 +72,7 @@ const describeField = (field: FieldDocumentation): string =>
   [
     `${field.description} _${formatFieldType(field)}_${field.isRequired ? ", required" : ""}.`,
     ...(field.rule === undefined ? [] : [`Rule: ${field.rule}.`]),
-    `In service: ${field.class ?? "see its fields"}. Since ${field.since}.`,
+    `In service: ${field.class ?? "see its fields"}.`,
   ].join(" ");
 
 const exampleOf = (root: FieldDocumentation): string =>
@@ -85,10 +85,9 @@ function table(root: FieldDocumentation, rows: readonly FieldDocumentation[]): s
     row.isRequired ? "required" : row.default === undefined ? "" : `\`${JSON.stringify(row.default)}\``,
     `${row.rule ?? ""}${row.isSecret ? " (a secret)" : ""}`.trim(),
     row.class ?? "",
-    row.since,
     row.description,
   ]);
-  return markdownTable(["field", "type", "default", "rule", "in service", "since", "description"], cells);
+  return markdownTable(["field", "type", "default", "rule", "in service", "description"], cells);
 }
 
 function findingsPage(): string {
@@ -152,10 +151,10 @@ ${readExampleClusterFiles()
 function cctlPage(): string {
   const all = [...cctlCommands, ...offlineCommandUsages];
   const sections = cctlCommands
-    .map((command) => {
-      const alias = (command.aliases ?? []).map((name) => `\n\nThe earlier name \`${name}\` also works.`).join("");
-      return `## ${command.words.join(" ")}\n\n\`\`\`text\n${formatCommandHelp(command, [], { isBrief: true })}\`\`\`${alias}`;
-    })
+    .map(
+      (command) =>
+        `## ${command.words.join(" ")}\n\n\`\`\`text\n${formatCommandHelp(command, [], { isBrief: true })}\`\`\``,
+    )
     .toSorted();
   const offline = offlineCommandUsages.map(({ words, operands, summary }) => [
     `\`${["cctl", ...words, operands].join(" ").trim()}\``,

@@ -9,15 +9,13 @@ const WORKING_STATES: ReadonlySet<string> = new Set(["healthy", "checking", "res
 const LOST_MEMBER_STATES: ReadonlySet<string> = new Set(["failed", "detached", "missing"]);
 
 export function findArrayProblem(array: NodeAnswer["storage"]["arrays"][number]): HealthProblem | undefined {
-  const { name: subject, state, awaitsStart, members = [] } = array;
+  const { name: subject, state, awaitsStart, members } = array;
   if (WORKING_STATES.has(state)) return undefined;
   const cause = `${state}, ${formatRaidMemberCount(array)}`;
   if (state === "rebuilding") return { code: "array-rebuilding", subject, cause };
   if (state !== "degraded") {
     if (awaitsStart === undefined) return { code: "array-failed", subject, cause };
-    // `cctl health` and released clients show only the message, and nothing else starts this array.
-    const fix = formatArrayStartHint(subject, awaitsStart);
-    return { code: "array-failed", subject, cause, fix, hasFixInMessage: true };
+    return { code: "array-failed", subject, cause, fix: formatArrayStartHint(subject, awaitsStart) };
   }
   const lost = members.filter((member) => LOST_MEMBER_STATES.has(member.state));
   const old = lost.find(({ serial = "" }) => /^[\w.:-]+$/.test(serial))?.serial ?? "SERIAL";

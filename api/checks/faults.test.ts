@@ -1,9 +1,10 @@
 import { expect, test } from "bun:test";
 import { healthyNode } from "../../test/support/ui-status.ts";
-import { listFaults } from "./faults.ts";
+import { isReportedByCheck, listFaults, listOtherDriftReasons } from "./faults.ts";
 import type { HealthCheck, HealthProblem } from "./model.ts";
 import { evaluateVerdict, formatFix, toFailedCheck } from "./report.ts";
 import { CHECK_KINDS, type CheckCode } from "./table.ts";
+import type { ConfigReason } from "../config.ts";
 
 const kubernetes = { version: "v1", service: "k0sworker.service", active: true };
 const read = (...checks: HealthCheck[]) =>
@@ -33,7 +34,7 @@ test("shows a later release's kind of fault with that node's own summary and fix
     name: "fan",
     ok: false,
     code: "constructor",
-    message: "stuck; oil it",
+    message: "stuck",
     summary: "too hot",
     fix: "oil it",
   };
@@ -42,36 +43,22 @@ test("shows a later release's kind of fault with that node's own summary and fix
   ]);
 });
 
-/** These are messages of 0.2.1. A `|` marks where the node's own advice begins. */
-test.each<[string, string, CheckCode, string?]>([
-  ["arrays", "could not be read", "unread", "arrays"],
-  ["backup", "could not be read", "report-unread", "backup"],
-  ["k0s", "k0sworker.service is not active", "k0s-stopped", "k0sworker"],
-  ["k0s", "k0sworker.service is not active: it cannot start without overlay wg0", "k0s-blocked"],
-  ["node", "readiness unknown: connection refused", "node-readiness-unknown", "k0sworker"],
-  ["network", "waiting for a DHCP lease on eno1 or eno2 or a carrier on eno3", "no-dhcp-lease", "eno1 or eno2"],
-  ["network", "waiting for a carrier on eno1", "no-carrier", "eno1"],
-  ["mount /srv/my data", "not mounted", "not-mounted", "/srv/my data"],
-  ["array data", "failed, 0 of 2 members", "array-failed", "data"],
-  ["add-on shop", "failed, as the chart says", "addon-failing", "shop"],
-  ["manifests site", "k0s failed to apply objects in manifest stack site: a; b", "manifests-rejected", "site"],
-  [
-    "volume group vg",
-    "not activated; |for the reason, run `cctl logs NODE --unit corium-lvm`",
-    "volume-group-inactive",
-    "vg",
-  ],
-  ["disk of array data", "waiting for serial A; |the node uses it once it appears", "disk-late", "array data"],
-  ["disk S6PN", "is predicted by SMART to fail: worn; |back up its data and replace it", "disk-failing", "S6PN"],
-  ["space /var", "full, 0 B of 9 GiB free; pods are evicted below 1 GiB; |see what uses it", "space-full", "/var"],
-  ["dns", "no response from DNS server 192.0.2.1; |check the router, or set dns.servers in the document", "dns-silent"],
-  ["clock", "the time A is before the last confirmed time B: |correct it with NTP", "clock-suspect"],
-  ["stood down", "the cluster was restored on n4: |run `cctl reset NODE --destroy-cluster`", "controller-fenced"],
-  ["etcd quorum", "1 of 3 members up, quorum lost (needs 2)", "etcd-quorum-lost"],
-  ["etcd member n3", "n3 (192.0.2.3) has not responded; 2 of 3 members up; |start it", "etcd-member-down", "n3"],
-  ["backup", "the last run failed at 2027-01-01T00:00:00Z: full; |run `cctl backup run NODE`", "backup-failed"],
-])("recognizes an older node's check %s: %s", (...[name, text, code, subject]) => {
-  const [cause = "", fix] = text.split(/[;:] \|/);
-  const expected = { name, code, subject, cause, fix: fix ?? formatFix({ code, subject, cause }) };
-  expect(read({ name, ok: false, message: text.replace("|", "") })).toMatchObject([expected]);
+test("a drift reason counts as reported only by the failed check of the same object", () => {
+  const failed = toFailedCheck({ code: "not-mounted", subject: "/srv/a", cause: "" });
+  const isReported = (code: ConfigReason["code"], path: string, check = failed) =>
+    isReportedByCheck({ code, path, message: "/srv/a x" }, [check]);
+  expect(isReported("mount-changed", "/srv/a")).toBe(true);
+  expect(isReported("mount-changed", "/srv/b")).toBe(false);
+  expect(isReported("file-changed", "/srv/a")).toBe(false);
+  expect(isReported("mount-changed", "/srv/a", { ...failed, ok: true })).toBe(false);
+});
+
+test("the drift reasons of a 0.2.2 node are hidden only if there is a failed check for each", () => {
+  const health = {
+    ...healthyNode.health,
+    checks: [toFailedCheck({ code: "array-degraded", subject: "a", cause: "" })],
+  };
+  const list = (...reasons: string[]) =>
+    listOtherDriftReasons({ ...healthyNode, health, config: { state: "drifted", reasons } });
+  expect([list("array"), list("array", "file")]).toEqual([[], ["array", "file"]]);
 });

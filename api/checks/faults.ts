@@ -2,9 +2,9 @@
 import type { NodeAnswer } from "../node.ts";
 import { CHECK_RANKS, type CheckKind } from "./kind.ts";
 import type { HealthCheck, HealthProblem } from "./model.ts";
-import { recognizeOlderCheck } from "./older-nodes.ts";
-import { fillCheckText, formatCheckName, formatFix, formatSummary } from "./report.ts";
+import { formatCheckName, formatFix, formatSummary } from "./report.ts";
 import { CHECK_KINDS, type CheckCode, isCheckCode } from "./table.ts";
+import type { ConfigReason } from "../config.ts";
 
 /** A failed check with everything that the table says about it. */
 export interface Fault {
@@ -37,15 +37,8 @@ export function toFault(problem: HealthProblem): Fault {
   return { code, kind: CHECK_KINDS[code], subject, cause, ...texts };
 }
 
-function readFailedCheck(
-  { name, code, subject, message = "failed", summary, fix }: HealthCheck,
-  node: NodeAnswer,
-): Fault {
-  const recognized = code === undefined ? recognizeOlderCheck({ name, message }, node) : undefined;
-  if (recognized !== undefined) return { ...toFault(recognized), name };
-  const suffix = `; ${fix}`;
-  const cause = fix !== undefined && message.endsWith(suffix) ? message.slice(0, -suffix.length) : message;
-  if (code !== undefined && isCheckCode(code)) return { ...toFault({ code, subject, cause, summary, fix }), name };
+function readFailedCheck({ name, code, subject, message: cause = "failed", summary, fix }: HealthCheck): Fault {
+  if (isCheckCode(code)) return { ...toFault({ code, subject, cause, summary, fix }), name };
   const texts = { summary: summary ?? `${name}: ${cause}`, fix: fix ?? UNKNOWN_KIND.fix };
   return { name, code: undefined, kind: UNKNOWN_KIND, subject, cause, ...texts };
 }
@@ -55,7 +48,7 @@ export const sortCausesFirst = (faults: readonly Fault[]): readonly Fault[] =>
 
 /** Lists the node's failed checks, causes before their effects. */
 export const listFaults = (node: NodeAnswer): readonly Fault[] =>
-  sortCausesFirst(node.health.checks.flatMap((check) => (check.ok ? [] : readFailedCheck(check, node))));
+  sortCausesFirst(node.health.checks.flatMap((check) => (check.ok ? [] : readFailedCheck(check))));
 
 export const hasFault = (node: NodeAnswer, code: CheckCode): boolean =>
   listFaults(node).some((fault) => fault.code === code);
@@ -65,10 +58,16 @@ export const formatFault = ({ name, cause }: Fault): string => `${name}: ${cause
 export const DRIFT_FIX =
   "undo the change on the node; `cctl reboot NODE` restores files under /etc, except systemd units";
 
-/** Returns the drift reasons that no failed check already reports, as one does for a failed array or mount. */
+/** Returns true if a failed check reports the same fault, as one does for a failed array or mount. */
+export const isReportedByCheck = ({ code, path }: ConfigReason, checks: readonly HealthCheck[]): boolean =>
+  checks.some((check) => {
+    const { kind, subject } = readFailedCheck(check);
+    return !check.ok && kind.driftCode === code && (path === undefined || path === subject);
+  });
+
+/** Returns the drift reasons that no failed check reports. A node of 0.2.2 does not tell, so they are counted. */
 export function listOtherDriftReasons(node: NodeAnswer): readonly string[] {
-  const reported = listFaults(node).flatMap(({ kind, subject }) =>
-    kind.driftReason === undefined ? [] : fillCheckText(kind.driftReason, { subject }),
-  );
-  return node.config.reasons.filter((reason) => !reported.some((start) => reason.startsWith(start)));
+  const { reasons, otherReasons } = node.config;
+  if (otherReasons !== undefined) return otherReasons;
+  return listFaults(node).filter(({ kind }) => kind.driftCode !== undefined).length === reasons.length ? [] : reasons;
 }

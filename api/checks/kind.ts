@@ -1,4 +1,5 @@
 /** Defines what the table of health checks says about each kind of fault. */
+import type { ConfigReason } from "../config.ts";
 
 /** The order in which faults are shown. Causes come before their effects, and outages before warnings. */
 export const CHECK_RANKS = [
@@ -34,7 +35,7 @@ export const CHECK_RANKS = [
  */
 export type ApplyEffect = "declared" | "always" | "if-new" | "never";
 
-/** In `name`, `summary`, `fix` and `driftReason`, `{subject}` stands for the fault's subject and `{cause}` for its cause. */
+/** In `name`, `summary` and `fix`, `{subject}` stands for the fault's subject and `{cause}` for its cause. */
 export interface CheckKind {
   /** The check's name in the status and in the metrics. Several kinds may share one, and a released name never changes. */
   readonly name: string;
@@ -56,10 +57,8 @@ export interface CheckKind {
   readonly isSentence?: true;
   /** Set if the console shows the summary in place of the cause. A serial console prints a line again whenever it changes. */
   readonly hasChangingCause?: true;
-  /** Set if `message` holds only the cause, because released clients add advice of their own or compare the text. */
-  readonly hasBareMessage?: true;
   /** Set if somebody must act at once. The event is an error, and an alert fires without further delay. */
   readonly isUrgent?: true;
-  /** How the drift reason begins that reports the same fault. Clients show only the check. */
-  readonly driftReason?: string;
+  /** The code of the drift reason that reports the same fault, with the subject as its path. Clients show only the check. */
+  readonly driftCode?: ConfigReason["code"];
 }

@@ -14,8 +14,6 @@ export interface HealthProblem extends CheckIdentity {
   readonly cause: string;
   /** The next step, if it is more specific than the one in the table. */
   readonly fix?: string | undefined;
-  /** Set if the check's `message` ends with the fix, although those of its kind have only the cause. */
-  readonly hasFixInMessage?: true;
   /** The fault in a few words, if they are more specific than those in the table. */
   readonly summary?: string | undefined;
 }
@@ -25,15 +23,15 @@ export interface HealthCheck {
   readonly ok: boolean;
   /**
    * The kind of fault that the check has found, or that it looks for if it passes. docs/reference/checks.md lists the
-   * codes. Later releases add codes, and older nodes send none.
+   * codes. Later releases add codes.
    */
-  readonly code?: string;
+  readonly code: string;
   /** What the check is about, such as an array's name or a mount point. */
   readonly subject?: string;
-  /** What is wrong. It may end with the text of `fix`. */
+  /** What is wrong. A node of 0.2.2 may append the text of `fix`. */
   readonly message?: string;
-  /** A failed check's fault in a few plain words. Older nodes send none. */
+  /** A failed check's fault in a few plain words. */
   readonly summary?: string;
-  /** The next step for a failed check. Older nodes send none. */
+  /** The next step for a failed check. */
   readonly fix?: string;
 }

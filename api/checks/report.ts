@@ -29,9 +29,13 @@ export const toPassedCheck = (check: CheckIdentity): HealthCheck => ({
 });
 
 export function toFailedCheck(problem: HealthProblem): HealthCheck {
-  const isBare = CHECK_KINDS[problem.code].hasBareMessage === true && problem.hasFixInMessage !== true;
-  const message = isBare ? problem.cause : formatCauseAndFix(problem);
-  return { ...toPassedCheck(problem), ok: false, message, summary: formatSummary(problem), fix: formatFix(problem) };
+  return {
+    ...toPassedCheck(problem),
+    ok: false,
+    message: problem.cause,
+    summary: formatSummary(problem),
+    fix: formatFix(problem),
+  };
 }
 
 export function evaluateVerdict(problems: readonly CheckIdentity[]): NodeAnswer["health"]["verdict"] {

@@ -79,13 +79,6 @@ export interface UndoRecord {
   readonly wasHeld?: true;
   /** Set if the apply changes the node's address. k0s is then stopped while the files are written. */
   readonly isMove?: true;
-  /**
-   * This field and `knownTimers` can be derived from `files`. An older release needs them to undo the apply after an
-   * upgrade is rolled back.
-   */
-  readonly timers: { readonly gone: readonly string[]; readonly wanted: readonly string[] };
-  /** The timers in `timers.wanted` that existed before the apply. */
-  readonly knownTimers: readonly string[];
   /** The hash of the document that was being applied. */
   readonly documentSha256: string;
   /**

@@ -24,7 +24,6 @@ import { isStackDirectory, listNewStacksWithObjects } from "./stacks.ts";
 import type { DesiredFile } from "../../lib/files/write.ts";
 import type { FileChangeContext } from "../../lib/core/change-hooks.ts";
 import { applyConfigPartFiles } from "../../provision/parts/change.ts";
-import { listTimerUnits } from "../../render/timers.ts";
 
 /** How many records of finished operations are kept. An open record is never removed. */
 const MAX_CLOSED_RECORDS = 3;
@@ -82,7 +81,6 @@ export async function takeUndoSnapshot(host: Host, input: SnapshotInput): Promis
   }
   const existing = await readUndoRecords(host, stateDir);
   if (!existing.ok) return existing;
-  const writtenFiles = files.filter(({ after }) => after !== undefined);
   const record: UndoRecord = {
     operation,
     atMs: host.clock.nowMs(),
@@ -94,11 +92,6 @@ export async function takeUndoSnapshot(host: Host, input: SnapshotInput): Promis
     ...(plan.prunes && { prunes: plan.prunes }),
     restarts: input.restarts,
     ...(plan.mode?.kind === "move" && { ...(plan.mode.node.isHeld && { wasHeld: true }), isMove: true }),
-    timers: {
-      gone: listTimerUnits(files.filter(({ after }) => after === undefined)),
-      wanted: listTimerUnits(writtenFiles),
-    },
-    knownTimers: listTimerUnits(writtenFiles.filter(({ before }) => before !== null)),
     documentSha256: input.documentSha256,
     ...(input.sourceSha256 === undefined ? {} : { sourceSha256: input.sourceSha256 }),
     ...(input.baselineId === undefined ? {} : { baselineId: input.baselineId }),

@@ -37,19 +37,10 @@ export interface NodeMove {
   readonly controllers: readonly NodeClient[];
 }
 
-/** Matches how earlier releases refuse to move one of several controllers, and the field that they do not know. */
-const OLD_RELEASE_REFUSAL = /rejoin it at the new address|skipQuorumCheck/;
-
 /** Asks the node for the plan of a move, without changing anything. */
 export async function planNodeMove(client: NodeClient, body: ApplyBody): Promise<Result<ApplyAnswer, AppError>> {
   const planned = await client.post("/v1/config?dryRun=true", body);
-  if (planned.ok) return ok(planned.value.json);
-  const { message, details = [], refusal } = planned.error;
-  if (!OLD_RELEASE_REFUSAL.test([message, ...details].join("\n"))) return planned;
-  return fail("cannot-move", `${client.name} runs a release that cannot move a controller with peers or a virtual IP`, {
-    hint: `upgrade it while it has its old address: cctl upgrade ${client.name} BUNDLE`,
-    ...(refusal && { refusal }),
-  });
+  return planned.ok ? ok(planned.value.json) : planned;
 }
 
 /** Moves the node and pins it at its new address. Returns the operation's ID and the node's local name. */

@@ -1,15 +1,13 @@
 /** The `--prune` flag, which names the manifest stacks that an apply may delete objects from. */
-import type { ApplyBody, ErrorBody } from "../../api/wire.ts";
+import type { ErrorBody } from "../../api/wire.ts";
 import { isDnsLabel } from "../../config/values/names.ts";
 import { stackNameOfPath } from "../../diff/objects.ts";
-import { type AppError, appError, fail, findRefusal } from "../../lib/core/app-error.ts";
+import { type AppError, fail, findRefusal } from "../../lib/core/app-error.ts";
 import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { formatCommand } from "../cli/suggested-command.ts";
-import type { NodeClient } from "../client/client.ts";
-import { isUnknownBodyField } from "../client/too-old.ts";
 
 export const PRUNE_FLAG: FlagSpec = {
   name: "prune",
@@ -26,10 +24,6 @@ export function readPruneFlag({ repeated }: ParsedArguments): Result<readonly st
   return fail("usage", `invalid --prune '${invalid}': expected the name of a stack under manifests`);
 }
 
-/** An older release refuses the field, so it is sent only with the flag. */
-export const toPruneFields = (prune: readonly string[]): Pick<ApplyBody, "prune"> =>
-  prune.length === 0 ? {} : { prune };
-
 export interface PruneRequest {
   /** The command to which a hint adds the flag. */
   readonly command: string;
@@ -45,14 +39,8 @@ export function readPruneRequest(args: ParsedArguments): Result<PruneRequest, Ap
   return prune.ok ? ok({ command: formatApplyCommand(args), prune: prune.value }) : prune;
 }
 
-/** Adds the command that allows a refused removal, or says that the node is too old. Other errors stay as they are. */
-export function explainPruneRefusal(error: AppError, client: NodeClient, { command, prune }: PruneRequest): AppError {
-  if (isUnknownBodyField(error, "prune")) {
-    return appError("too-old", `${client.label}: this node's release cannot delete objects from manifests`, {
-      hint: `upgrade it first: cctl upgrade ${client.name} BUNDLE`,
-      ...(error.refusal && { refusal: error.refusal }),
-    });
-  }
+/** Adds the command that allows a refused removal. Other errors stay as they are. */
+export function explainPruneRefusal(error: AppError, { command, prune }: PruneRequest): AppError {
   if (error.code !== "immutable") return error;
   const { refused } = (parseJson(findRefusal(error) ?? "") ?? {}) as Partial<ErrorBody>;
   const stacks = new Set((refused?.removed ?? []).flatMap(({ path }) => stackNameOfPath(path) ?? []));

@@ -61,7 +61,6 @@ export async function sendFirstRecoveryKey(
       : ok(earlier);
   if (!stored.ok) return stored;
   let sent = await putRecoveryKey(client, stored.value);
-  // An older node never refuses for this reason, and would reject the field.
   if (replacesHeld && !sent.ok && sent.error.code === "recovery-key-held")
     sent = await putRecoveryKey(client, stored.value, { replaceHeld: true });
   if (!sent.ok && isKeyConflict(sent.error)) {

@@ -1,11 +1,10 @@
 /** Resets a node and follows the reset, for `cctl reset` and `cctl cluster apply`. */
 import type { ResetAnswer, ResetBody } from "../../api/wire.ts";
-import { type AppError, appError } from "../../lib/core/app-error.ts";
-import { type Result, err, ok } from "../../lib/core/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
 import { followOperationUntilGone } from "../shell/follow.ts";
-import { isUnknownBodyField } from "../client/too-old.ts";
 
 interface ResetListeners {
   readonly onAccepted?: (response: ApiResponse) => void;
@@ -24,27 +23,12 @@ export async function resetNode(
   { onAccepted, onSilence }: ResetListeners = {},
 ): Promise<Result<ResetAnswer, AppError>> {
   const response = await client.post("/v1/lifecycle/reset", body);
-  if (!response.ok) return err(explainResetRefusal(response.error, client));
+  if (!response.ok) return response;
   onAccepted?.(response.value);
   const answer = response.value.json;
   if (answer.operation === undefined) return ok(answer);
   const followed = await followReset(context, client, answer.operation, onSilence);
   return followed.ok ? ok(answer) : followed;
-}
-
-const NEWER_ABILITIES = {
-  keepClaim: "keep its claim through a reset",
-  wipeVolumes: "erase the volumes on its system disk",
-};
-
-/** Replaces an older node's "unrecognized key" error for a newer field with `too-old`. Other errors stay as they are. */
-export function explainResetRefusal(error: AppError, client: NodeClient): AppError {
-  const ability = Object.entries(NEWER_ABILITIES).find(([field]) => isUnknownBodyField(error, field))?.[1];
-  if (ability === undefined) return error;
-  return appError("too-old", `${client.label} runs an older release that cannot ${ability}`, {
-    hint: `upgrade it first: cctl upgrade ${client.name} BUNDLE`,
-    ...(error.refusal && { refusal: error.refusal }),
-  });
 }
 
 /**

@@ -5,7 +5,6 @@ import type { CctlContext } from "../cli/context.ts";
 import { formatGrantTable } from "../output/kubeconfig-grants.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import type { NodeClient } from "../client/client.ts";
-import { isUnknownRoute } from "../client/too-old.ts";
 import { readCertificateLedger } from "../store/revocation-ledger.ts";
 import { isSameLedgerEntry, listRevokedCertificates } from "../store/revocation-model.ts";
 
@@ -14,7 +13,6 @@ export async function printRestoredGrants({ io, store }: CctlContext, client: No
   const node = escapeControlChars(client.name);
   const listed = await client.get("/v1/kubeconfigs");
   if (!listed.ok) {
-    if (isUnknownRoute(listed.error)) return;
     const reason = escapeControlChars(formatErrorOnOneLine(listed.error));
     io.err(
       `cctl: warning: failed to list the kubeconfigs that the restore brought back: ${reason}\n  hint: cctl access kubeconfig list ${node}\n`,

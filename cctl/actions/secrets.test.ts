@@ -17,15 +17,6 @@ const document = `role: controller
 cluster: { name: harbour, endpoint: 10.0.0.10 }
 ha: { enabled: true, virtualIP: 10.0.0.10/24, authPassFrom: { file: /etc/corium/secrets/vrrp } }
 `;
-const unknownField: ScriptedResponse = {
-  status: 400,
-  body: {
-    error: "invalid request body; the field problems lists the errors",
-    reason: "invalid-body",
-    problems: [{ severity: "error", code: "unrecognized_keys", path: "", message: 'unrecognized key: "secrets"' }],
-  },
-};
-
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
@@ -85,18 +76,6 @@ describe("enroll", () => {
     expect(result.status).toBe(0);
   });
 
-  test("claims an older node without secrets, unless one was passed with --secret", async () => {
-    const olderRelease = ({ body }: ReceivedRequest): ScriptedResponse =>
-      body.includes('"secrets"') ? unknownField : claimed;
-    const { peer, host, argv } = await setUpUnclaimedNode(olderRelease, { "/site/secrets/vrrp": "harbour1" });
-    const result = await runCctl(host, [...argv, "--yes"]);
-    expect([result.status, secretsOf(peer)]).toEqual([0, [{ vrrp: "harbour1" }, undefined]]);
-    expect(result.err).toContain("claiming the node without vrrp");
-    const named = await runCctl(host, [...argv, "--secret", "vrrp=/site/secrets/vrrp"]);
-    expect([named.status, secretsOf(peer).length]).toEqual([1, 3]);
-    expect(named.err).toContain("runs an older release that does not accept secrets");
-  });
-
   test.each([
     ["hunter2", "--secret expects NAME=FILE"],
     ["vrrp=hunter2", "file not found"],
@@ -139,10 +118,10 @@ describe("apply", () => {
     expect(result.out).toContain("secrets not on the node yet: vrrp");
     expect(result.out).toContain("secrets stored: vrrp");
     expect(node && bodies(node, "/v1/config?dryRun=true")).toEqual([
-      { document },
-      { document, secrets: { vrrp: "harbour1" } },
+      { document, prune: [] },
+      { document, prune: [], secrets: { vrrp: "harbour1" } },
     ]);
-    expect(node && bodies(node, "/v1/config")).toEqual([{ document, secrets: { vrrp: "harbour1" } }]);
+    expect(node && bodies(node, "/v1/config")).toEqual([{ document, prune: [], secrets: { vrrp: "harbour1" } }]);
     expect(result.all).not.toContain("harbour1");
   });
 
@@ -150,7 +129,7 @@ describe("apply", () => {
     const host = await enrollNode(nodeMissingSecrets(["../n.yaml", "other", "__proto__"]));
     host.put("/site/secrets/other", "x");
     await runCctl(host, ["apply", "node1", "--file", "/site/n.yaml", "--yes"]);
-    expect(node && bodies(node, "/v1/config")).toEqual([{ document }]);
+    expect(node && bodies(node, "/v1/config")).toEqual([{ document, prune: [] }]);
   });
 
   test("does not resend a secret that the node has, unless it is passed with --secret", async () => {
@@ -158,7 +137,10 @@ describe("apply", () => {
     const argv = ["apply", "node1", "--file", "/site/n.yaml", "--yes"];
     await runCctl(host, argv);
     await runCctl(host, [...argv, "--secret", "vrrp=/site/secrets/vrrp"]);
-    expect(node && bodies(node, "/v1/config")).toEqual([{ document }, { document, secrets: { vrrp: "harbour1" } }]);
+    expect(node && bodies(node, "/v1/config")).toEqual([
+      { document, prune: [] },
+      { document, prune: [], secrets: { vrrp: "harbour1" } },
+    ]);
   });
 
   test("sends secrets without a document to a node that is waiting for them", async () => {
@@ -179,14 +161,5 @@ describe("apply", () => {
     expect(result.out).toEndWith(
       "secrets stored: proxy; to replace a secret that is in use, apply the document again\n",
     );
-  });
-
-  test("reports that an older node does not support secrets before asking for confirmation", async () => {
-    const host = await enrollNode(({ body }) =>
-      body.includes('"secrets"') ? unknownField : { body: sampleApplyPlan },
-    );
-    const result = await runCctl(host, ["apply", "node1", "-f", "/site/n.yaml", "--secret", "vrrp=/site/secrets/vrrp"]);
-    expect(result.err).toContain("runs an older release that does not accept secrets");
-    expect(node && listReceivedRequests(node)).not.toContain("POST /v1/config");
   });
 });

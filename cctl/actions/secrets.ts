@@ -16,13 +16,11 @@ import { findEncryption, findUnfilledSecret } from "../../config/secrets/unfille
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { decodeLossily, decodeUserText, NOT_UTF8 } from "../../lib/core/text.ts";
-import type { ErrorBody } from "../../api/wire.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { DocumentFile } from "../cli/document-file.ts";
 import { selectChartFilesToSend } from "../cli/chart-files.ts";
 import { askYesNo } from "../shell/confirmation-prompt.ts";
-import { isUnknownBodyField } from "../client/too-old.ts";
 
 export type SecretsByName = Readonly<Record<string, string>>;
 
@@ -177,26 +175,22 @@ export async function readSecrets(
   return ok(secrets);
 }
 
-/**
- * Collects the secrets to send with a claim. `isAskedFor` is true if any was passed with `--secret` or is a chart
- * file; the claim must then not go ahead without them.
- */
+/** Collects the secrets to send with a claim. */
 export async function collectEnrollmentSecrets(
   context: CctlContext,
   args: ParsedArguments,
   document: DocumentFile | undefined,
-): Promise<Result<{ readonly all: SecretsByName; readonly isAskedFor: boolean }, AppError>> {
+): Promise<Result<SecretsByName, AppError>> {
   const explicit = await readSecretFlagsAndCharts(context, args, document);
   if (!explicit.ok) return explicit;
-  const isAskedFor = Object.keys(explicit.value).length > 0;
-  if (document === undefined) return ok({ all: explicit.value, isAskedFor });
+  if (document === undefined) return explicit;
   // Secrets under `api.` are skipped, because the claim itself delivers the operator CA.
   const required = document.secretFiles.filter(
     ({ name, field }) => !Object.hasOwn(explicit.value, name) && !field.startsWith("api."),
   );
   const names = required.map(({ name }) => name);
   const adjacent = await collectSecretsNextToDocument(context, document, names);
-  return adjacent.ok ? ok({ all: { ...explicit.value, ...adjacent.value }, isAskedFor }) : adjacent;
+  return adjacent.ok ? ok({ ...explicit.value, ...adjacent.value }) : adjacent;
 }
 
 /**
@@ -247,22 +241,3 @@ export async function collectSecretsNextToDocument(
 
 const adjacentSecretPath = (directory: string, name: string): string =>
   join(directory, SECRETS_SUBDIRECTORY_NAME, name);
-
-/** Detects the error response of an older release that does not know the `secrets` request field. */
-export const isSecretsUnsupportedResponse = ({ reason, problems = [] }: Partial<ErrorBody>): boolean =>
-  reason === "invalid-body" &&
-  problems.some(({ code, message }) => code === "unrecognized_keys" && message.includes('"secrets"'));
-
-export const secretsUnsupportedError = (nodeLabel: string): AppError =>
-  appError("old-node", `${nodeLabel} runs an older release that does not accept secrets`, {
-    hint: "nothing was changed; install a newer release on the node, or put the secret in the document (token instead of tokenFrom)",
-  });
-
-/**
- * Replaces an older node's "unrecognized key" error for `secrets` with a clearer one. Other errors are returned
- * unchanged.
- */
-export const explainIfSecretsUnsupported = (error: AppError, nodeLabel: string): AppError =>
-  isUnknownBodyField(error, "secrets")
-    ? { ...secretsUnsupportedError(nodeLabel), ...(error.refusal && { refusal: error.refusal }) }
-    : error;

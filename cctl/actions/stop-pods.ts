@@ -5,7 +5,6 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
-import { explainTooOld } from "../client/too-old.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { createProgressLine } from "../shell/follow.ts";
 
@@ -13,9 +12,6 @@ const STOP_LIMIT_MINUTES = 10;
 /** After a reboot, the Kubernetes API starts later than the node's. */
 export const START_LIMIT_MINUTES = 3;
 const POLLING = { intervalMs: 1_000, maxIntervalMs: 5_000 } as const;
-
-const explainOldController = ({ name }: NodeClient, error: AppError): Result<never, AppError> =>
-  explainTooOld(error, `the release of ${name} cannot stop and start pods`, "upgrade it with `cctl upgrade`");
 
 const isTransient = ({ code }: AppError): boolean => code === "kubernetes" || code === "unreachable";
 
@@ -25,7 +21,7 @@ export async function planStopPods(
   body: StopPodsBody,
 ): Promise<Result<readonly string[], AppError>> {
   const planned = await controller.post("/v1/pods/stop?dryRun=true", body);
-  return planned.ok ? ok(planned.value.json.workloads) : explainOldController(controller, planned.error);
+  return planned.ok ? ok(planned.value.json.workloads) : planned;
 }
 
 /** Returns the stopped workloads once they have no pods. After a failure, some of them may be stopped. */
@@ -40,7 +36,7 @@ export async function stopPods(
   let emptyLists = 0;
   const request = async (): Promise<Result<StopPodsAnswer, AppError>> => {
     const response = await controller.post("/v1/pods/stop", body);
-    if (!response.ok) return explainOldController(controller, response.error);
+    if (!response.ok) return response;
     const { pods } = response.value.json;
     emptyLists = pods.length === 0 ? emptyLists + 1 : 0;
     if (pods.length > 0) show(`waiting up to ${STOP_LIMIT_MINUTES} min for pods to end: ${pods.join(", ")}`);
@@ -64,7 +60,7 @@ export async function requestPodStart(
   body: StartPodsBody,
 ): Promise<Result<readonly string[], AppError>> {
   const response = await controller.post("/v1/pods/start", body);
-  return response.ok ? ok(response.value.json.workloads) : explainOldController(controller, response.error);
+  return response.ok ? ok(response.value.json.workloads) : response;
 }
 
 /** Repeats `requestPodStart` while the controller or its Kubernetes API does not respond. */

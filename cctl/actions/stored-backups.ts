@@ -1,6 +1,6 @@
 /**
  * Chooses among the backups that a node lists. It goes by their names and by this machine's clock, so it also works if
- * the node runs an older release or its clock is still wrong.
+ * the node's clock is still wrong.
  */
 import type { BackupsAnswer, StoredBackup } from "../../api/backup.ts";
 import { toBackupClusterId } from "../../lib/archive/names.ts";

@@ -8,16 +8,12 @@ import type { NodeClient } from "../client/client.ts";
 import { createProgressLine, MAX_NODE_POLL_INTERVAL_MS } from "../shell/follow.ts";
 import { reportLostContact } from "../shell/lost-contact.ts";
 import { reconnectIntervalMs, reconnectTimeoutMs } from "../client/read-stream.ts";
-import { explainTooOld, isUnknownRoute } from "../client/too-old.ts";
 
 type Task = VolumeBackupBody["task"];
 type TaskResult = Promise<Result<VolumeBackupAnswer, AppError>>;
 
 /** After this long, the node's refusal of a second task ends the wait. */
 const BUSY_WAIT = { intervalMs: 2_000, timeoutMs: 30 * 60_000 } as const;
-
-export const explainMissingRoute = (client: NodeClient, error: AppError): Result<never, AppError> =>
-  explainTooOld(error, `the release on ${client.label} has no volumes`, "upgrade the node with `cctl upgrade`");
 
 /** Returns the status after the task, or an error if the task failed or was interrupted. */
 export async function runVolumeTaskOnNode(
@@ -27,7 +23,7 @@ export async function runVolumeTaskOnNode(
   copy?: VolumeCopySelection,
 ): TaskResult {
   const started = await client.post("/v1/volume-backup", { task, ...(copy && { copy }) });
-  if (!started.ok) return explainMissingRoute(client, started.error);
+  if (!started.ok) return started;
   const show = createProgressLine(context);
   const activity = task === "check" ? "reading and verifying all copies" : "copying the volumes";
   const onPoll = (isResponding: boolean): void =>
@@ -73,13 +69,13 @@ export async function copyVolumesOnNode(
   );
 }
 
-/** Returns undefined if the node's document or release does not back up volumes. */
+/** Returns undefined if the node's document does not back up volumes. */
 export async function backUpVolumesIfScheduled(
   context: CctlContext,
   client: NodeClient,
 ): Promise<Awaited<TaskResult> | undefined> {
   const status = await client.get("/v1/volume-backup");
-  if (!status.ok) return isUnknownRoute(status.error) ? undefined : status;
+  if (!status.ok) return status;
   return status.value.json.schedule === undefined ? undefined : runVolumeTaskOnNode(context, client, "backup");
 }
 

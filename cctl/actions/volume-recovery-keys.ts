@@ -5,7 +5,6 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { generateRecoveryKey } from "../../luks/system/recovery-key.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
-import { isUnknownBodyField } from "../client/too-old.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { saveRecoveryKey } from "../store/recovery-keys.ts";
 import { retireKeysOrWarn } from "./recovery-key.ts";
@@ -59,7 +58,7 @@ async function sendVolumeKey(
     return ok(true);
   }
   const isNeedless = hasErrorCode(sent.error, "has-recovery-key", "unknown-volume");
-  if (earlier === undefined && (isNeedless || isUnknownBodyField(sent.error, "recoveryKey")))
+  if (earlier === undefined && (isNeedless || sent.error.code === "too-old"))
     await retireKeysOrWarn(context, [stored.value]);
   return isNeedless ? ok(false) : sent;
 }

@@ -18,7 +18,6 @@ import { BACKUP_KEY_FLAG, readBackupKey } from "../cli/backup-key.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
-import { explainTooOld } from "../client/too-old.ts";
 import { confirmPlan } from "../shell/change.ts";
 
 export const VOLUME_DATA_FLAG: FlagSpec = {
@@ -82,12 +81,7 @@ export async function sendWithPasswords<Json extends Pick<VolumeRestorePlan, "lo
   let passwords = known;
   for (let round = 0; round < MAX_UNLOCK_ROUNDS; round += 1) {
     const response = await send(passwords);
-    if (!response.ok)
-      return explainTooOld(
-        response.error,
-        "the node's release cannot restore volumes",
-        "upgrade it with `cctl upgrade`",
-      );
+    if (!response.ok) return response;
     const { locked } = response.value.json;
     if (locked.length === 0) return ok({ ...response.value, passwords });
     const agreed = await confirmOtherClusters(context, locked);
@@ -98,7 +92,7 @@ export async function sendWithPasswords<Json extends Pick<VolumeRestorePlan, "lo
   return fail("protocol", "the node keeps asking for more repository passwords");
 }
 
-/** Returns the fields that hold a first boot to its plan. An older node has neither conflicts nor promises. */
+/** Returns the fields that hold a first boot to its plan. */
 export const toConfirmedFields = (
   { conflicts = [], promises }: VolumeRestorePlan,
   prefer: RestorePreferences = {},

@@ -5,7 +5,6 @@ import { formatTaint } from "../../k0s/labels/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { NodeClient } from "../client/client.ts";
-import { explainTooOld } from "../client/too-old.ts";
 
 export const listControllerChanges = (plan: Pick<ApplyAnswer, "kubernetesNode">): readonly KubernetesNodeChange[] =>
   plan.kubernetesNode?.changes.filter(({ needsController }) => needsController) ?? [];
@@ -28,10 +27,5 @@ export async function sendTaintsRequest(
   { isDryRun }: { readonly isDryRun: boolean },
 ): Promise<Result<KubernetesNodePlan, AppError>> {
   const sent = await controller.post(isDryRun ? "/v1/lifecycle/taints?dryRun=true" : "/v1/lifecycle/taints", body);
-  if (sent.ok) return ok(sent.value.json);
-  return explainTooOld(
-    sent.error,
-    `${controller.label} runs a release that cannot change a worker's taints`,
-    `upgrade it first: cctl upgrade ${controller.name} BUNDLE`,
-  );
+  return sent.ok ? ok(sent.value.json) : sent;
 }

@@ -6,7 +6,6 @@ import type { Document } from "../../config/document.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient, ApiResponse } from "../client/client.ts";
-import { explainTooOld } from "../client/too-old.ts";
 import type { Known, LiveNode } from "../engine/model.ts";
 import { callAnyController } from "../engine/quorum.ts";
 import { type ApplicationFacts, type ApplicationPlan, type ApplicationRequest, isUnfinished } from "./model.ts";
@@ -30,9 +29,7 @@ export async function discoverApplications(
   if (current.volumes === undefined && request.rollBack.size === 0) return [];
   async function query<T>(get: (client: NodeClient) => Promise<Known<ApiResponse<T>>>): Promise<Known<T>> {
     const response = await callAnyController({ context, controllers }, get);
-    return response.ok
-      ? ok(response.value.json)
-      : explainTooOld(response.error, "the controller's release is too old", "upgrade it with `cctl upgrade`");
+    return response.ok ? ok(response.value.json) : response;
   }
   const listed = await query((client) => client.get("/v1/application-changes"));
   const records: Known<readonly ApplicationRecord[]> = listed.ok ? ok(listed.value.applications) : listed;

@@ -96,24 +96,15 @@ export function parseCommandLine<C extends CommandUsage>(
   return output.ok ? ok({ command, given, output: output.value }) : output;
 }
 
-export const withAliases = <C extends CommandUsage>(commands: readonly C[]): readonly C[] =>
-  commands.flatMap((command) => [
-    command,
-    ...(command.aliases ?? []).map((alias) => ({ ...command, words: alias.split(" ") })),
-  ]);
-
-/** A first word that only aliases still use, such as `ca`, leads to their commands. */
-function listSubcommands(first: string | undefined, commands: readonly CommandUsage[]): readonly CommandUsage[] {
-  const isSubcommand = ({ words }: CommandUsage): boolean => words.length > 1 && words[0] === first;
-  return (commands.some(isSubcommand) ? commands : withAliases(commands)).filter(isSubcommand);
-}
+const listSubcommands = (first: string | undefined, commands: readonly CommandUsage[]): readonly CommandUsage[] =>
+  commands.filter(({ words }) => words.length > 1 && words[0] === first);
 
 /** Finds the matching command with the most words, so `backup key` wins over `backup`. */
 export const findCommand = <C extends CommandUsage>(
   positionals: readonly string[],
   commands: readonly C[],
 ): C | undefined =>
-  withAliases(commands)
+  commands
     .filter(({ words }) => words.every((word, at) => positionals[at] === word))
     .toSorted((a, b) => b.words.length - a.words.length)[0];
 
@@ -127,7 +118,7 @@ export function resolveFlagSpecs(
 ): { readonly meant?: CommandUsage; readonly specs: readonly FlagSpec[] } {
   const all = [...globalFlagSpecs, ...commands.flatMap(({ flags }) => flags)];
   const positionOf = ({ words }: CommandUsage): number => argv.indexOf(words[0] ?? "");
-  const named = withAliases(commands)
+  const named = commands
     .filter(({ words }) => words.every((word) => argv.includes(word)))
     .toSorted((a, b) => positionOf(a) - positionOf(b) || b.words.length - a.words.length)
     .map((meant) => ({ meant, specs: [...meant.flags, ...globalFlagSpecs, ...all.map(withoutShortName)] }));

@@ -61,8 +61,6 @@ export const cctlExitCodes = {
 export interface CommandUsage {
   /** The words that name the command, such as `["pki", "init"]`. */
   readonly words: readonly string[];
-  /** Earlier, released names, such as `ca rotate`. They still work, but help and completion do not offer them. */
-  readonly aliases?: readonly string[];
   /** The operands as shown in help, such as `ADDR [ID]`. Brackets mark optional operands. */
   readonly operands: string;
   readonly summary: string;

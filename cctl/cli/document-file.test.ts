@@ -21,15 +21,6 @@ test("accepts an expired join token for a node in service, but not for a new nod
   });
 });
 
-test("writes out merge keys, which an older node would refuse", async () => {
-  const host = fakeHost({ nowMs: 0 });
-  host.put("/a.yaml", "<<: { role: single }\n");
-  const context = { files: host.files, clock: host.clock } as unknown as Context;
-  expect(await readValidatedDocument(context, "/a.yaml", "new node")).toMatchObject({
-    value: { text: "role: single\n" },
-  });
-});
-
 test("refuses a printed document whose secrets are still hidden", async () => {
   const host = fakeHost({ nowMs: 0 });
   host.put("/a.yaml", "role: single\nproxy:\n  http: http://p:3128\n  user: u\n  password: <secret:proxy.password>\n");

@@ -2,7 +2,6 @@
 import { dirname } from "node:path";
 import type { Document } from "../../config/document.ts";
 import { type SecretFileRef, listReferencedSecretFiles } from "../../config/secrets/secret-files.ts";
-import { withoutMergeKeys } from "../../config/edit/without-merge-keys.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
@@ -15,7 +14,6 @@ import { parseWithEarlierValues } from "../../diff/proposal.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 
 export interface DocumentFile {
-  /** The text to send. It has no merge keys, so that an older node, or one that rolls back, can read it. */
   readonly text: string;
   readonly document: Document;
   /** `node.name`, when the document has one. */
@@ -56,13 +54,11 @@ export async function readValidatedDocument(
   });
   if (!read.ok) return read;
   const document = read.value.value;
-  const text = withoutMergeKeys(read.value.text);
-  if (!text.ok) return text;
   const { name } = document.node;
   const chartFiles = await readLocalChartFiles(context, listChartFiles(document), dirname(file));
   if (!chartFiles.ok) return chartFiles;
   return ok({
-    text: text.value,
+    text: read.value.text,
     document,
     chartFiles: chartFiles.value,
     secretFiles: listReferencedSecretFiles(document),

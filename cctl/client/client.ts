@@ -14,19 +14,21 @@ import type { ApiPath, BodyAt, HttpMethod, OperationsWith, PathOf, ResponseAt } 
 import type { ErrorBody } from "../../api/wire.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { formatTooLarge } from "../../lib/core/size.ts";
-import { type NodeConnectOptions, type NodeHttpRequest, lockedNodeError } from "../../lib/client/connection.ts";
+import {
+  type NodeConnectOptions,
+  type NodeHttpRequest,
+  type NodeHttpResponse,
+  lockedNodeError,
+} from "../../lib/client/connection.ts";
 import { PROBE_TIMEOUT_MS, SILENCE_LIMIT_MS } from "../../lib/client/liveness.ts";
 import { streamHttpResponseBody } from "../../lib/client/stream-response.ts";
 import type { ClientContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { createRevocationSyncHook } from "./send-revocations.ts";
-import {
-  fillNodeNameInResponse,
-  fillNodeNameInJsonLine,
-  fillNodeNamePlaceholders,
-} from "../output/insert-node-name.ts";
+import { fillNodeNameInResponse, fillNodeNameInJsonLine } from "../output/insert-node-name.ts";
 import { type PinnedNode, formatNodeNameAndAddress, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
 import type { NodeAnswer } from "../../api/node.ts";
+import { parseJson } from "../../lib/core/json.ts";
 
 export const connectTimeoutMs = 10_000;
 /** This timeout is long because an apply responds only after k0s is back up or the old files are restored. */
@@ -150,6 +152,8 @@ export async function createNodeClient(
       return err(opened.error.code === "locked" ? lockedNodeError(label, name) : withAddressChangeHint(opened.error));
     const response = await opened.value.call(request);
     if (!response.ok) return { ok: false, error: explainInterruptedWrite(response.error, request, name) };
+    const tooOld = await checkNodeRelease(name, request, response.value);
+    if (!tooOld.ok) return tooOld;
     const parsed = parseResponse<Json>(context, name, response.value);
     const isBooting = isUpgrading && request.method === "GET" && response.value.status === 503;
     return !parsed.ok && isBooting ? { ok: false, error: { ...parsed.error, code: "unreachable" } } : parsed;
@@ -202,6 +206,26 @@ export async function createNodeClient(
       return call({ method: "POST", path, headers, body: JSON.stringify(body), idleTimeoutMs: responseTimeoutMs });
     },
   });
+}
+
+/** Fails with `too-old` if the response shows that the node must be upgraded first. */
+export async function checkNodeRelease(
+  name: string,
+  { method, path }: Pick<NodeHttpRequest, "method" | "path">,
+  { status, headers, body }: NodeHttpResponse,
+): Promise<Result<void, AppError>> {
+  const nodeVersion = headers.get("corium-version") ?? version;
+  if (nodeVersion === version) return ok(undefined);
+  const { findTooOldError } = await import("./skew.ts");
+  const [route, refusal] = [`${method} ${path.split("?")[0]}`, status < 400 ? "" : body];
+  const error = findTooOldError(version, {
+    name,
+    version: nodeVersion,
+    route,
+    status,
+    body: toErrorBody(parseJson(refusal)),
+  });
+  return error === undefined ? ok(undefined) : err({ ...error, ...(refusal && { refusal }) });
 }
 
 /** Adds a hint to connection errors that the node may have a new address, where its fingerprint still identifies it. */
@@ -300,16 +324,6 @@ const toErrorBody = (json: unknown): Partial<ErrorBody> => (typeof json === "obj
 export function errorFromResponse(nodeName: string, status: number, json: unknown): AppError {
   const body = toErrorBody(json);
   const code = status === 401 || status === 403 ? "not-authorised" : (body.reason ?? `http-${status}`);
-  const { fields: refused = [], removed: removals = [] } = body.refused ?? {};
-  // Only an older release refuses these fields, and it advises a reset.
-  const isLabelChange = refused.length > 0 && refused.every(({ path }) => /^node\.(?:labels|taints)$/.test(path));
-  if (code === "immutable" && isLabelChange && removals.length === 0) {
-    return appError(code, `${nodeName}: this node's release cannot change labels or taints in service`, {
-      hint: fillNodeNamePlaceholders("upgrade it first: cctl upgrade NODE BUNDLE", nodeName),
-    });
-  }
-  // cctl has validated the document, so only an older release finds an unknown key in it.
-  const hasUnknownKey = body.problems?.some((finding) => finding.code === "unknown-key") === true;
   const problems = (body.problems ?? []).map((finding: Finding) => formatFinding(finding));
   const fields = (body.refused?.fields ?? []).map(
     ({ path, old, new: wanted, class: kind, hint }) =>
@@ -326,15 +340,9 @@ export function errorFromResponse(nodeName: string, status: number, json: unknow
   return appError(
     code,
     `${nodeName}: ${indentMessage(body.error ?? `request failed with HTTP status ${status} and no error message`)}`,
-    {
-      ...(details.length > 0 && { details }),
-      ...(hasUnknownKey && { hint: fillNodeNamePlaceholders(OLDER_RELEASE_HINT, nodeName) }),
-    },
+    details.length > 0 ? { details } : {},
   );
 }
-
-const OLDER_RELEASE_HINT =
-  "this node's release is older than the field; remove the field, or first run `cctl upgrade NODE BUNDLE` or boot a blank machine from a current image";
 
 /** Indents the continuation lines of a node's message, which may span several lines (such as the end of a journal). */
 function indentMessage(text: string): string {

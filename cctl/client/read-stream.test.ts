@@ -199,13 +199,4 @@ describe("unreachable or older nodes", () => {
       expect(tries).toBeLessThan(20);
     }
   });
-
-  test("reads and follows a first-release node, and refuses filters that it would ignore", async () => {
-    const firstReleaseNode = (path: string) => (path.includes("follow") ? ["{}", '{"new":1}'] : ["{}"]);
-    expect(await readFromScriptedNode(firstReleaseNode, { isFollowing: false })).toEqual(["{}", "done"]);
-    expect(await readFromScriptedNode(firstReleaseNode, {})).toEqual(["{}", '{"new":1}', "done"]);
-    expect(await readFromScriptedNode(firstReleaseNode, { query: { boot: "previous" } })).toEqual([
-      "n1 runs an older release that cannot filter by boot",
-    ]);
-  });
 });

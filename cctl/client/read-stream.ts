@@ -42,9 +42,6 @@ interface ReaderContext {
   readonly signal: AbortSignal;
 }
 
-/** The query parameters that a first-release node supports. It would silently ignore any others. */
-const FIRST_RELEASE_QUERY_PARAMS = ["unit", "lines", "since"];
-
 /** Errors that retrying cannot fix. Other errors are retried, because a booting node refuses requests for a while. */
 const PERMANENT_ERROR_CODES: readonly ErrorCode[] = [
   "not-authorised",
@@ -77,9 +74,6 @@ export async function readResumableStream(
   for (let isFirst = true; ; isFirst = false) {
     const part = await readOneConnection(client, request, progress, onActivity);
     if (signal.aborted) return fail("interrupted", "interrupted");
-    if (part.kind === "unmarked" && isFirst) return readFromFirstReleaseNode(client, request, part);
-    if (part.kind === "unmarked")
-      return fail("too-old", `${client.label} now runs an older release; run the command again`);
     if (part.kind === "ended") {
       progress.isCaughtUp = true;
       if (!request.isFollowing) return ok(undefined);
@@ -116,10 +110,7 @@ const incompleteOutputError = (code: ErrorCode, cause: AppError): AppError =>
 interface Progress {
   /** The stream position of the last line or heartbeat. */
   after?: string;
-  /**
-   * True once all existing lines have been read. Only then is `follow` requested, because by then a first-release node
-   * has been detected.
-   */
+  /** True once all existing lines have been read. Only then is `follow` requested. */
   isCaughtUp: boolean;
 }
 
@@ -127,9 +118,7 @@ type ConnectionOutcome =
   | { readonly kind: "ended" }
   /** The node closed the stream cleanly, as it does every hour for a followed log. */
   | { readonly kind: "closed" }
-  | { readonly kind: "cut" | "unanswered"; readonly error: AppError }
-  /** The response of a node that does not support heartbeats. It has at most 10,000 lines. */
-  | { readonly kind: "unmarked"; readonly lines: readonly string[] };
+  | { readonly kind: "cut" | "unanswered"; readonly error: AppError };
 
 async function readOneConnection(
   client: ReaderContext["client"],
@@ -137,13 +126,11 @@ async function readOneConnection(
   progress: Progress,
   onActivity: (hasAdvanced: boolean) => void,
 ): Promise<ConnectionOutcome> {
-  const unmarked: string[] = [];
   let last: StreamMark["mark"] | undefined;
   const onLine = (line: string): void => {
     const { mark, after, cursor, seq } = (parseJson(line) ?? {}) as Partial<
       StreamMark & { cursor: string; seq: number }
     >;
-    if (mark === undefined && last === undefined) return void unmarked.push(line);
     const position = after ?? cursor ?? seq;
     if (position !== undefined) progress.after = String(position);
     onActivity(position !== undefined);
@@ -157,7 +144,7 @@ async function readOneConnection(
   );
   if (last === "end") return { kind: "ended" };
   if (!response.ok) return { kind: last === undefined ? "unanswered" : "cut", error: response.error };
-  return last === undefined ? { kind: "unmarked", lines: unmarked } : { kind: "closed" };
+  return { kind: "closed" };
 }
 
 /**
@@ -177,20 +164,3 @@ const pathOf = (
   { path }: LogStreamRequest,
   query: LogStreamRequest["query"],
 ): `${LogStreamRequest["path"]}?${string}` => `${path}?${new URLSearchParams(query).toString()}`;
-
-/** Reads from a first-release node, which can be followed only for as long as one connection lasts. */
-async function readFromFirstReleaseNode(
-  client: ReaderContext["client"],
-  request: LogStreamRequest,
-  { lines }: { readonly lines: readonly string[] },
-): Promise<Result<void, AppError>> {
-  const unsupportedParam = Object.keys(request.query).find((name) => !FIRST_RELEASE_QUERY_PARAMS.includes(name));
-  if (unsupportedParam !== undefined) {
-    return fail("too-old", `${client.label} runs an older release that cannot filter by ${unsupportedParam}`, {
-      hint: "retry without that filter, or upgrade the node",
-    });
-  }
-  if (!request.isFollowing) return ok(lines.forEach((line) => request.onLine(line)));
-  const response = await client.stream(pathOf(request, { ...request.query, follow: "true" }), request.onLine);
-  return response.ok ? ok(undefined) : response;
-}

@@ -18,7 +18,6 @@ import {
   formatCertificateHolders,
   withRevocationsDelivered,
 } from "../store/revocation-model.ts";
-import { explainTooOld } from "./too-old.ts";
 
 interface PostClient {
   readonly post: (
@@ -28,8 +27,8 @@ interface PostClient {
 }
 
 /**
- * Creates a client that skips the version skew check, so that no node misses a revocation for being too old or too new
- * for this cctl.
+ * Creates a client that skips the version skew check, so that no node misses a revocation for being too new for this
+ * cctl.
  */
 export type RevocationClientFactory = () => Promise<Result<PostClient, AppError>>;
 
@@ -42,12 +41,7 @@ export async function sendRevocations(
   if (!client.ok) return client;
   const body: RevokeCertificatesBody = { certificates: entries.map(({ issuer, serial }) => ({ issuer, serial })) };
   const response = await client.value.post(REVOKE_CERTIFICATES_ROUTE, body);
-  if (response.ok) return ok(response.value.json);
-  return explainTooOld(
-    response.error,
-    "the node's release does not support certificate revocation",
-    "upgrade the node, or switch it to a new CA with cctl pki rotate-ca",
-  );
+  return response.ok ? ok(response.value.json) : response;
 }
 
 /** The request that follows will hit these errors too and report them itself. */

@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { errorFromResponse } from "./client.ts";
 import { findVersionSkewError } from "./skew.ts";
 
 test("the skew error names both versions and the cctl version to use", () => {
@@ -21,15 +20,4 @@ test.each([
   ["1.4.0", "\u001b[2J", true],
 ] as const)("cctl %s may change a node of version %j: %p", (own, node, isAllowed) => {
   expect(findVersionSkewError(own, node) === undefined).toBe(isAllowed);
-});
-
-test("an older node's refusal of a newer field says to upgrade the node", () => {
-  const refuse = (code: string) =>
-    errorFromResponse("n1", 400, {
-      error: "the document is invalid, and nothing was changed",
-      reason: "invalid-document",
-      problems: [{ severity: "error", code, path: "kubernetes.audit", message: 'unknown key "audit"' }],
-    });
-  expect(refuse("unknown-key").hint).toContain("cctl upgrade n1 BUNDLE");
-  expect(refuse("conflict").hint).toBeUndefined();
 });

@@ -122,8 +122,6 @@ export interface FoundMachine {
 
 /** The label is the machine's name in the file. */
 export interface InspectedMachine extends FoundMachine, NodeSnapshot {
-  /** True if the cluster's record has this machine's name at the address where it responds. */
-  readonly isAtRecordedHost?: boolean;
   /** True if cctl reaches the machine through the hub, so that its pin says nothing about its LAN address. */
   readonly isThroughTunnel?: boolean;
 }
@@ -159,8 +157,8 @@ export interface PlannedMachine extends RenderedMachine {
   readonly move?: MachineMove;
   /** True if the machine has moved, and its pods still use the old address. */
   readonly needsReboot?: boolean;
-  /** How a joining machine's k0s differs from the cluster's. An older release does not report its version. */
-  readonly k0s?: K0sChange | "unreported" | undefined;
+  /** How a joining machine's k0s differs from the cluster's. */
+  readonly k0s?: K0sChange | undefined;
   /** The image bundles that the machine lacks, and that cctl uploads. */
   readonly bundles?: readonly BundleFile[];
   /** Present if the machine takes over the volumes of its predecessor. The body holds passwords. */
@@ -377,7 +375,3 @@ export const problemFromError = (error: AppError): Finding => ({ severity: "erro
 
 export const toRotateField = (rotate: SecretsByName = {}): { readonly rotate?: SecretsByName } =>
   Object.keys(rotate).length === 0 ? {} : { rotate };
-
-/** Returns the `secrets` field of a request. An older node refuses it even if it is empty. */
-export const toSecretsField = (secrets: SecretsByName = {}): { readonly secrets?: SecretsByName } =>
-  Object.keys(secrets).length === 0 ? {} : { secrets };

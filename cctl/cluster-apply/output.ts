@@ -38,7 +38,7 @@ import { listStayingControllers } from "./plan/lint.ts";
 import { canDrain } from "./plan/plan.ts";
 import { changesOnlyStorage } from "./plan/storage.ts";
 import { describeEarlierRestore, describeRestoredState, formatRestore, formatUnusedBackup } from "./restore-output.ts";
-import { KUBERNETES_UPGRADE_NOTE, UNREPORTED_K0S_WARNING } from "../cluster/join-version.ts";
+import { KUBERNETES_UPGRADE_NOTE } from "../cluster/join-version.ts";
 import { formatK0sChange, formatWorkerK0s } from "../output/k0s-change.ts";
 import { upgradesKubernetes } from "./plan/versions.ts";
 
@@ -150,7 +150,6 @@ export function describeTrust(trust: Trust): string {
 }
 
 function describeK0s(one: PlannedMachine): readonly string[] {
-  if (one.k0s === "unreported") return [UNREPORTED_K0S_WARNING];
   if (one.machine.role === "worker") return formatWorkerK0s(one.k0s);
   // A machine that has its join token has put the change into its own plan.
   const change = one.answer?.firstBoot?.k0s === undefined ? formatK0sChange(one.k0s) : [];

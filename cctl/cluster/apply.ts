@@ -11,7 +11,7 @@ import { NO_BACKUP_FLAG } from "../cli/no-backup-flag.ts";
 import type { SecretFileRef } from "../../config/secrets/secret-files.ts";
 import { refuseChangedDocumentSecrets } from "../actions/document-secrets.ts";
 import { prepareCopyStep } from "../applications/single-apply.ts";
-import { type PruneRequest, explainPruneRefusal, readPruneRequest, toPruneFields } from "../actions/prune.ts";
+import { type PruneRequest, explainPruneRefusal, readPruneRequest } from "../actions/prune.ts";
 import { requireRecordedTogether } from "../nodes/same-cluster.ts";
 import { formatLabels, restartsController } from "../engine/model.ts";
 import { isLeaderHostname, orderLeaderLast } from "../engine/order.ts";
@@ -58,7 +58,7 @@ export async function rollOutDocumentToControllers(
   const body: ApplyBody = {
     blocks: blocks.value,
     coordinated: true,
-    ...toPruneFields(request.value.prune),
+    prune: request.value.prune,
     ...(flags.has("own-patch") ? { acknowledge: true } : {}),
   };
   const planned = await dryRunOnControllers(context, positionals, { ...request.value, body }, document.value);
@@ -139,7 +139,7 @@ async function dryRunOnControllers(
       nodes.push({ ...node, hostname: status.hostname, body: sent, plan, etag, ...(controlPlane && { controlPlane }) });
     } else if (planned.error.code === "unreachable") {
       return nothingChangedError(label, "could not be queried", planned.error);
-    } else refusals.push({ label, error: explainPruneRefusal(planned.error, client, request) });
+    } else refusals.push({ label, error: explainPruneRefusal(planned.error, request) });
   }
   if (refusals.length > 0) {
     return fail("refused", `refused by ${formatLabels(refusals)}; nothing was changed on any node`, {

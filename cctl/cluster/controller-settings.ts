@@ -35,7 +35,6 @@ export const createFileFlagSpec = (help: string): FlagSpec => ({ name: "file", s
 export const controllerSettingCommands: readonly CctlCommand[] = [
   {
     words: ["cluster", "sans"],
-    aliases: ["cluster names"],
     operands: "ADDR…",
     summary: "Change the names in the API server certificate on all controllers",
     example: "cctl cluster sans c1 c2 c3 --add k8s.example.net",
@@ -45,7 +44,6 @@ export const controllerSettingCommands: readonly CctlCommand[] = [
   },
   {
     words: ["cluster", "vrrp-peers"],
-    aliases: ["cluster peers"],
     operands: "ADDR…",
     summary: "Change the virtual IP's unicast peers on all controllers",
     example: "cctl cluster vrrp-peers c1 c2 c3 --add 10.0.0.14",
@@ -55,7 +53,6 @@ export const controllerSettingCommands: readonly CctlCommand[] = [
   },
   {
     words: ["cluster", "vrrp-password"],
-    aliases: ["cluster password"],
     operands: "ADDR…",
     summary: "Rotate the VRRP password on all controllers",
     example: "cctl cluster vrrp-password c1 c2 c3",

@@ -25,7 +25,6 @@ import { loadNodes } from "../engine/load.ts";
 export const overlayKeyCommands: readonly CctlCommand[] = [
   {
     words: ["peer", "private-key"],
-    aliases: ["cluster private-key"],
     operands: "ADDR…",
     summary: "Rotate the first node's overlay key and update its listed peers",
     example: "cctl peer private-key node1 node2 node3",
@@ -39,7 +38,6 @@ export const overlayKeyCommands: readonly CctlCommand[] = [
   },
   {
     words: ["peer", "preshared-key"],
-    aliases: ["cluster preshared-key"],
     operands: "ADDR PEER",
     summary: "Rotate the preshared key between two nodes of an overlay",
     example: "cctl peer preshared-key node1 node2",

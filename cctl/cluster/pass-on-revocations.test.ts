@@ -37,21 +37,13 @@ test("sends each certificate once, and warns about a controller that gave no lis
   });
 });
 
-test("fails if no controller gave its list, unless their release has none", async () => {
+test("fails if no controller gave its list", async () => {
   expect((await join(["unreachable", "unreachable"])).error).toBe("unreachable");
-  expect(await join(["http-404"])).toEqual({ error: undefined, warnings: [], requests: [] });
 });
 
 test("splits a list that is too long for one request", async () => {
   const { requests } = await join([Array.from({ length: 5_001 }, (_, at) => at.toString(16))]);
   expect([requests.flat().length, requests.every(({ length }) => length <= 5_000)]).toEqual([5_001, true]);
-});
-
-test("warns about a machine whose release cannot revoke, and lets it join", async () => {
-  expect(await join([["0a"]], "http-404")).toMatchObject({
-    error: undefined,
-    warnings: [expect.stringContaining("w1 will accept revoked certificates")],
-  });
 });
 
 test.each([

@@ -9,7 +9,6 @@ import { ok } from "../../lib/core/result.ts";
 import type { CertificateId } from "../../lib/pki/model.ts";
 import type { NodeClient } from "../client/client.ts";
 import { sendRevocations } from "../client/send-revocations.ts";
-import { isUnknownRoute } from "../client/too-old.ts";
 import { failuresToResult } from "../engine/execute.ts";
 import { forEachNode } from "../engine/for-each-node.ts";
 import type { Known, RunNode } from "../engine/model.ts";
@@ -37,10 +36,7 @@ export async function passOnRevocations<N extends JoiningNode>(
     batchSize: MAX_CONCURRENT_NODES,
     async work(node) {
       const sent = await sendInChunks(node.client, revoked.value);
-      if (sent.ok) return sent;
-      if (sent.error.code !== "too-old")
-        return sent.error.code === "unreachable" && hasDocument(node) ? ok(undefined) : sent;
-      return ok(warn(run, `${node.label} will accept revoked certificates: ${formatErrorOnOneLine(sent.error)}`));
+      return !sent.ok && sent.error.code === "unreachable" && hasDocument(node) ? ok(undefined) : sent;
     },
   });
   return failuresToResult(failures, (label) => `failed to send the cluster's revoked certificates to ${label}`);
@@ -57,8 +53,7 @@ async function sendInChunks(client: NodeClient, revoked: readonly CertificateId[
 /** Every controller is queried, because one may have been unreachable when a certificate was revoked. */
 async function readControllerRevocations(run: Run): Promise<Known<readonly CertificateId[]>> {
   const responses = await Promise.all(run.controllers.map(({ client }) => client.get("/v1/ca/revoked")));
-  // A release without the route has never been sent a revocation.
-  const errors = responses.flatMap((one) => (one.ok || isUnknownRoute(one.error) ? [] : one.error));
+  const errors = responses.flatMap((one) => (one.ok ? [] : one.error));
   const message = "failed to read the revoked certificates of a controller";
   const [cause] = errors;
   if (cause !== undefined && errors.length === responses.length) return fail(cause.code, message, { cause });

@@ -1,13 +1,9 @@
 /** Executes the phases of `cctl cluster replace`: the old node is removed, and the new one joins. */
-import { isOperationFinished } from "../../api/records.ts";
 import type { ApplyAnswer, NodeAnswer } from "../../api/wire.ts";
-import { type AppError, appError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
+import { type AppError, appError, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, err } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import type { NodeClient } from "../client/client.ts";
 import { sendFirstDocument } from "../actions/first-document.ts";
-import { followOperation, listOperations, waitForNewBootstrap } from "../shell/follow.ts";
-import { reconnectTimeoutMs } from "../client/read-stream.ts";
 import { sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import type { SecretsByName } from "../actions/secrets.ts";
 import { executePhases, firstFailureToResult, withChangeRecord } from "../engine/execute.ts";
@@ -103,8 +99,6 @@ async function joinNewNode(
   const issuers = controllers.map((controller) => controller.client);
   const token = await createJoinToken(context, issuers, role);
   if (!token.ok) return token;
-  const before = await listOperations(client);
-  if (!before.ok) return before;
   const body = { document: text, secrets: { ...secrets, [tokenName]: token.value } };
   const sent = await sendFirstDocument(client, body, plan, node.headers);
   if (!sent.ok) {
@@ -112,26 +106,5 @@ async function joinNewNode(
     return sent;
   }
   changes.set(node, "document", "sent");
-  // A node of an older release shows its first boot only as an operation.
-  if (node.status.setup !== undefined)
-    return followFirstBoot(context, client, { report: (activity) => report(label, activity) });
-  report(label, "waiting for its first boot");
-  const finishedIds = before.value.filter(({ phase }) => isOperationFinished(phase)).map(({ id }) => id);
-  return followBootstrap(context, client, finishedIds);
-}
-
-/**
- * Follows the bootstrap operation of a node of an older release. `finishedIds` are the operations that had finished
- * before the node got its document.
- */
-async function followBootstrap(
-  context: CctlContext,
-  client: NodeClient,
-  finishedIds: readonly string[],
-): Promise<Result<unknown, AppError>> {
-  const id = await waitForNewBootstrap(context, client, finishedIds, reconnectTimeoutMs);
-  if (id !== undefined) return followOperation(context, client, id);
-  return fail("no-bootstrap", "timed out or was interrupted while waiting for the node's bootstrap to start", {
-    hint: `cctl status ${client.name}`,
-  });
+  return followFirstBoot(context, client, { report: (activity) => report(label, activity) });
 }

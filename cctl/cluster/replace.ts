@@ -30,7 +30,7 @@ import { runChange } from "../shell/change.ts";
 import { countMinorSteps } from "../../lib/bundle/k0s-change.ts";
 import { JOIN_KUBERNETES_FLAG, readK0sConsent, toK0sConsentHeader } from "../cli/k0s-consent.ts";
 import { formatK0sChange, formatWorkerK0s } from "../output/k0s-change.ts";
-import { KUBERNETES_UPGRADE_NOTE, UNREPORTED_K0S_WARNING, checkJoinVersion } from "./join-version.ts";
+import { KUBERNETES_UPGRADE_NOTE, checkJoinVersion } from "./join-version.ts";
 import { ACCEPT_EARLIER_VALUES } from "../../diff/proposal.ts";
 import { keepRecipientsOf } from "../actions/recipients.ts";
 
@@ -220,13 +220,10 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
     },
   ];
   const { firstBoot } = newNode.value.plan;
-  const k0sLines =
-    k0s.value === "unreported"
-      ? [UNREPORTED_K0S_WARNING]
-      : [
-          ...(role === "worker" ? formatWorkerK0s : formatK0sChange)(k0s.value),
-          ...(isUpgrade ? [KUBERNETES_UPGRADE_NOTE] : []),
-        ];
+  const k0sLines = [
+    ...(role === "worker" ? formatWorkerK0s : formatK0sChange)(k0s.value),
+    ...(isUpgrade ? [KUBERNETES_UPGRADE_NOTE] : []),
+  ];
   return ok({ old, client: client.value, controllers: members.value.nodes, firstBoot, phases, hasPeers, k0sLines });
 }
 

@@ -74,16 +74,6 @@ describe("kubeconfig", () => {
     const { cctl } = await enrollController();
     expect([(await cctl(`kubeconfig n1 ${flags}`)).status, sentRequests()]).toEqual([2, []]);
   });
-
-  test.each(["--output json", "--user bob --role view", "--lifetime 8h"])(
-    "never gets an older node's emergency key (%s)",
-    async (flags) => {
-      const { cctl } = await enrollController();
-      const { status, out, err } = await cctl(`kubeconfig n1 ${flags}`);
-      expect([status, out, sentRequests()]).toEqual([1, "", [expect.stringMatching(/^POST \/v1\/kubeconfigs /)]]);
-      expect(err).toMatch(/older release[^]*cctl kubeconfig n1 --emergency/);
-    },
-  );
 });
 
 describe("standard output", () => {

@@ -1,21 +1,11 @@
 /** What `--tunnel` adds to `cctl apply`. */
 import type { ApplyAnswer } from "../../api/wire.ts";
-import { type AppError, appError } from "../../lib/core/app-error.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
 import { followOperation } from "../shell/follow.ts";
-import { isUnknownBodyField } from "../client/too-old.ts";
 import { escapeControlChars } from "../output/printable.ts";
-
-/** Replaces an older node's "unrecognized key" error for `tunnel` with `too-old`. Other errors stay as they are. */
-export function explainIfTunnelsUnsupported(error: AppError, { label, name }: NodeClient): AppError {
-  if (!isUnknownBodyField(error, "tunnel")) return error;
-  return appError("too-old", `${label} runs an older release that cannot change its tunnels while in service`, {
-    hint: `upgrade it first: cctl upgrade ${name} BUNDLE`,
-    ...(error.refusal && { refusal: error.refusal }),
-  });
-}
 
 /** If a change removes the tunnel that cctl uses, TCP delivers the response only once the rollback has restored it. */
 export async function failIfRolledBack(

@@ -20,25 +20,18 @@ import { lintDocumentSecrets, refuseChangedDocumentSecrets } from "../actions/do
 import { formatFinding } from "../../lib/core/finding.ts";
 import { sendFirstDocument } from "../actions/first-document.ts";
 import { type NodeApiWriteOutcome, followOperation, sendWriteWithProgress } from "../shell/follow.ts";
-import {
-  PRUNE_FLAG,
-  explainPruneRefusal,
-  formatApplyCommand,
-  readPruneRequest,
-  toPruneFields,
-} from "../actions/prune.ts";
+import { PRUNE_FLAG, explainPruneRefusal, formatApplyCommand, readPruneRequest } from "../actions/prune.ts";
 import { completeRecipientsForNode, keepNodeRecipients } from "../actions/recipients.ts";
 import { KEY_ELSEWHERE_FLAG, readRecipientFlags } from "../cli/recipient-flags.ts";
 import { sendRecoveryKeyIfNeeded } from "../actions/recovery-key.ts";
 import {
   type SecretsByName,
   collectSecretsNextToDocument,
-  explainIfSecretsUnsupported,
   readSecretFlags,
   secretFlagSpec,
 } from "../actions/secrets.ts";
 import { addVolumeRecoveryKeys } from "../actions/volume-recovery-keys.ts";
-import { explainIfTunnelsUnsupported, failIfRolledBack, formatNewTunnelKeys } from "./apply-tunnel.ts";
+import { failIfRolledBack, formatNewTunnelKeys } from "./apply-tunnel.ts";
 import { rollOutDocumentToControllers } from "../cluster/apply.ts";
 import { formatOperationDetails } from "../output/lists.ts";
 import {
@@ -145,7 +138,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     document: text.value,
     ...(confirmWithin === undefined ? {} : { confirmWithin }),
     ...toPermissionFields(args),
-    ...toPruneFields(request.value.prune),
+    prune: request.value.prune,
   };
   const { label } = client.value;
   // In a dry run the node plans as if it had the secrets, but does not store them.
@@ -161,10 +154,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
       isDryRun && ifMatch ? { ...consent, "If-Match": ifMatch } : consent,
     );
   const firstPlan = await planWith(explicit.value);
-  if (!firstPlan.ok) {
-    const error = explainPruneRefusal(firstPlan.error, client.value, request.value);
-    return err(explainIfTunnelsUnsupported(explainIfSecretsUnsupported(error, label), client.value));
-  }
+  if (!firstPlan.ok) return err(explainPruneRefusal(firstPlan.error, request.value));
   const { status, firstBoot, missingSecrets = [] } = firstPlan.value.json;
   const isCurrent = firstBoot && refuseOldFounder(firstPlan.value.headers, text.value);
   if (isCurrent?.ok === false) return isCurrent;
@@ -324,7 +314,7 @@ async function applySecrets(context: CctlContext, args: ParsedArguments): Promis
     question: `Send the secrets ${names} to ${label}`,
     async execute() {
       const sent = await client.value.post("/v1/config", { secrets: secrets.value });
-      if (!sent.ok) return err(explainIfSecretsUnsupported(sent.error, label));
+      if (!sent.ok) return sent;
       const next =
         sent.value.json.status === "applied"
           ? "the node now continues with them"
@@ -372,10 +362,7 @@ async function diff(context: CctlContext, args: ParsedArguments): Promise<Result
   if (!text.ok) return text;
   const body: ApplyBody = { document: text.value, ...toPermissionFields(args) };
   const planned = await client.value.post("/v1/config?dryRun=true", body);
-  if (!planned.ok) {
-    const error = explainPruneRefusal(planned.error, client.value, { command: formatApplyCommand(args), prune: [] });
-    return err(explainIfTunnelsUnsupported(error, client.value));
-  }
+  if (!planned.ok) return err(explainPruneRefusal(planned.error, { command: formatApplyCommand(args), prune: [] }));
   const plan = planned.value.json;
   const secrets = await lintDocumentSecrets(context, { client: client.value, plan }, document.value);
   if (!secrets.ok) return secrets;

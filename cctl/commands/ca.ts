@@ -28,7 +28,6 @@ import { resolveTargetNodes } from "../nodes/target-nodes.ts";
 
 export const caRotateCommand: CctlCommand = {
   words: ["pki", "rotate-ca"],
-  aliases: ["ca rotate"],
   operands: "[ADDR…]",
   summary: "Switch nodes (default: all) to a new CA; old certificates stop working",
   example: "cctl pki rotate-ca --to ./new-ca",

@@ -11,7 +11,6 @@ const SUCCESS = "moved: the new machine is recorded; the node restarts with k0s 
 
 export const confirmHardwareMoveCommand: CctlCommand = {
   words: ["nodes", "confirm-hardware"],
-  aliases: ["confirm-move", "moved"],
   operands: "ADDR",
   summary: "Confirm that a node on new hardware is not a clone, and restart it",
   example: "cctl nodes confirm-hardware node1",

@@ -30,8 +30,3 @@ test("deletes only after confirmation, and escapes the names of files", async ()
   expect((await runCctl(host, argv, { answers: ["y"] })).status).toBe(0);
   expect(listReceivedRequests(node)).toContain("POST /v1/space/delete?dryRun=false");
 });
-
-test("says that an older node needs an upgrade", async () => {
-  const { host } = await enroll({ status: 404, body: { error: "route not found" } });
-  expect((await runCctl(host, ["disk", "usage", "node1"])).err).toContain("cctl upgrade node1 BUNDLE");
-});

@@ -6,7 +6,6 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlCommand } from "../cli/context.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
 import { type Change, type ChangeOutcome, changeNode, withoutQuestion } from "../shell/change.ts";
-import { explainTooOld } from "../client/too-old.ts";
 import { formatFreedSpace, formatRemovals, formatSpaceUsage } from "../output/space.ts";
 import { describeResponse } from "../shell/outcome.ts";
 import { readNode } from "../shell/read.ts";
@@ -56,18 +55,10 @@ export const diskSpaceCommands: readonly CctlCommand[] = [
   },
 ];
 
-/** An older release does not have these routes. */
-const explainFailure = (error: AppError, { name }: NodeClient): Result<never, AppError> =>
-  explainTooOld(
-    error,
-    `${name}: this node's release cannot show or free disk space`,
-    `upgrade it with \`cctl upgrade ${name} BUNDLE\`; if its disk is too full for that, get a shell with \`cctl access ssh add\``,
-  );
-
 async function queryUsage(client: NodeClient, args: ParsedArguments): Promise<Result<ChangeOutcome, AppError>> {
   const [{ get, name }, path] = [client, args.positionals[1]];
   const response = await (path === undefined ? get("/v1/space") : get(`/v1/space?path=${encodeURIComponent(path)}`));
-  if (!response.ok) return explainFailure(response.error, client);
+  if (!response.ok) return response;
   return describeResponse(response, (usage) => formatSpaceUsage(usage, name, path === undefined));
 }
 
@@ -85,14 +76,14 @@ function removeAfterPreview({ send, question }: RemovalRequest): CctlCommand["ru
   return changeNode(async (client, { positionals: [, path = ""], flags }, { hasYesFlag }) => {
     const execute: Change["execute"] = async () => {
       const response = await send(client, false, path);
-      if (!response.ok) return explainFailure(response.error, client);
+      if (!response.ok) return response;
       return describeResponse(response, (freed) => formatFreedSpace(freed, client.name), hasProblems);
     };
     const isDryRun = flags.has("dry-run");
     // A preview walks the whole directory, so it is skipped if nobody will read it.
     if (!isDryRun && (question === undefined || hasYesFlag)) return withoutQuestion(execute);
     const preview = await send(client, true, path);
-    if (!preview.ok) return explainFailure(preview.error, client);
+    if (!preview.ok) return preview;
     const incomplete = appError("refused", `${client.name} would not be able to remove everything`);
     const removals = formatRemovals(preview.value.json, "would remove");
     return ok({

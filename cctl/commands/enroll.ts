@@ -7,7 +7,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { ApplyBody, EnrollAnswer, EnrollBody } from "../../api/wire.ts";
 import { type NodeApiEndpoint, formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { responseTimeoutMs, connectTimeoutMs, errorFromResponse } from "../client/client.ts";
+import { checkNodeRelease, responseTimeoutMs, connectTimeoutMs, errorFromResponse } from "../client/client.ts";
 import type { NodeHttpRequest, NodeHttpResponse } from "../../lib/client/connection.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
@@ -21,13 +21,7 @@ import { readNodeSelector } from "../store/store.ts";
 import { formatMissingInstallWarning, isInstallMissing } from "../output/first-boot.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { sendRevocationsAfterClaim } from "./revocation/revoke.ts";
-import {
-  collectEnrollmentSecrets,
-  type SecretsByName,
-  secretFlagSpec,
-  isSecretsUnsupportedResponse,
-  secretsUnsupportedError,
-} from "../actions/secrets.ts";
+import { collectEnrollmentSecrets, type SecretsByName, secretFlagSpec } from "../actions/secrets.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { confirmPlan } from "../shell/change.ts";
 import { ACCEPT_EARLIER_VALUES } from "../../diff/proposal.ts";
@@ -93,11 +87,12 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (!agreed.ok) return agreed;
   const fingerprint = await obtainVerifiedFingerprint(context, target.value, expectedFingerprint);
   if (!fingerprint.ok) return fingerprint;
-  if (text !== undefined) {
-    const health = await callPinned(context, { address, fingerprint: fingerprint.value }, HEALTH_REQUEST);
-    const isCurrent = health.ok ? refuseOldFounder(health.value.headers, text.value) : health;
-    if (!isCurrent.ok) return isCurrent;
-  }
+  const health = await callPinned(context, { address, fingerprint: fingerprint.value }, HEALTH_REQUEST);
+  if (!health.ok) return health;
+  const isSupported = await checkNodeRelease(formatNodeAddress(address), HEALTH_REQUEST, health.value);
+  const isCurrent =
+    isSupported.ok && text !== undefined ? refuseOldFounder(health.value.headers, text.value) : isSupported;
+  if (!isCurrent.ok) return isCurrent;
   const response = await claimWithOrBeforeDocument(context, {
     address,
     fingerprint: fingerprint.value,
@@ -169,7 +164,7 @@ interface Claim {
   /** The entries of the document that have `wipe: true`. */
   readonly wipes?: readonly string[] | undefined;
   readonly headers?: UnsentDocument["headers"];
-  readonly secrets?: { readonly all: SecretsByName; readonly isAskedFor: boolean } | undefined;
+  readonly secrets?: SecretsByName | undefined;
   readonly wipesOwn?: boolean;
   readonly isPatchAcknowledged?: boolean;
 }
@@ -194,7 +189,7 @@ async function claimWithOrBeforeDocument(
   const body: ApplyBody = {
     document,
     ...(isPatchAcknowledged === true && { acknowledge: true }),
-    ...(secrets !== undefined && Object.keys(secrets.all).length > 0 && { secrets: secrets.all }),
+    ...(secrets && { secrets }),
   };
   const unsent = { body, headers, mayWipe: wipes.length > 0 };
   const send = async (isBare: boolean) => {
@@ -234,29 +229,19 @@ async function sendClaim(
   claim: Claim,
   decideBootstrap: (plan: string) => Promise<Result<void, AppError>>,
 ): Promise<Result<NodeHttpResponse, AppError>> {
-  const { address, document, secrets = { all: {}, isAskedFor: false }, isPatchAcknowledged = false } = claim;
-  const names = Object.keys(secrets.all);
-  let body: EnrollBody = {
+  const { address, document, secrets = {}, isPatchAcknowledged = false } = claim;
+  const body: EnrollBody = {
     ...(claim.code === undefined ? {} : { code: claim.code }),
     operatorCA: claim.operatorCa,
     ...(document === undefined ? {} : { document }),
     ...(claim.wipesOwn === true ? { wipeOwn: true } : {}),
-    ...(names.length === 0 ? {} : { secrets: secrets.all }),
+    ...(Object.keys(secrets).length === 0 ? {} : { secrets }),
   };
   const post = (isAcknowledged: boolean) =>
     postEnrollment(context, claim, isAcknowledged ? { ...body, acknowledge: true } : body);
   let response = await post(isPatchAcknowledged);
   if (!response.ok) return response;
   const formattedAddress = formatNodeAddress(address);
-  if (response.value.status === 400 && isSecretsUnsupportedResponse(parseJson(response.value.body) ?? {})) {
-    const unsupported = secretsUnsupportedError(formattedAddress);
-    if (secrets.isAskedFor) return { ok: false, error: unsupported };
-    context.io.err(`cctl: warning: ${unsupported.message}; claiming the node without ${names.join(", ")}\n`);
-    const { secrets: _, ...bodyWithoutSecrets } = body;
-    body = bodyWithoutSecrets;
-    response = await post(isPatchAcknowledged);
-    if (!response.ok) return response;
-  }
   if (response.value.status === 409 && reasonOf(response.value) === "would-bootstrap" && !isPatchAcknowledged) {
     const { message } = errorFromResponse("the node", response.value.status, parseJson(response.value.body));
     const confirmed = await decideBootstrap(escapeControlChars(message));

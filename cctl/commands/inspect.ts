@@ -31,7 +31,6 @@ export const inspectionCommands: readonly CctlCommand[] = [
   },
   {
     words: ["disk", "list"],
-    aliases: ["disks"],
     operands: "ADDR",
     summary: "List a node's disks and why each can or cannot be used",
     example: "cctl disk list node1",

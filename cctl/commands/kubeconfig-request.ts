@@ -15,7 +15,6 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
-import { isUnknownRoute } from "../client/too-old.ts";
 import { findTunnelInUse, buildTunnelKubeconfig } from "../nodes/tunnel.ts";
 import { EMERGENCY_KEY, describeGrant } from "../output/kubeconfig-grants.ts";
 import { readCertificateLedger, readOwnCertificateEntry } from "../store/revocation-ledger.ts";
@@ -110,10 +109,6 @@ async function issueGrant(
   if (issued.ok) io.err(`${describeGrant(issued.value.json.grant)}\n`);
   if (issued.ok) return issued;
   const fallback = `\`cctl kubeconfig ${client.name} --emergency\` gets ${EMERGENCY_KEY}`;
-  if (isUnknownRoute(issued.error))
-    return fail("too-old", `${client.label} runs an older release that cannot issue a revocable kubeconfig`, {
-      hint: `upgrade the node; until then, ${fallback}`,
-    });
   if (!hasErrorCode(issued.error, "kubernetes", "kubeconfig")) return issued;
   return fail(issued.error.code, "failed to issue a revocable kubeconfig", {
     cause: issued.error,

@@ -75,19 +75,9 @@ async function logs(context: CctlContext, args: ParsedArguments): Promise<Result
     : (line: LogLine) => formatCompactLogLine(line, context.paint);
   const read = await streamLines(context, args, { path: "/v1/logs", query: query.value }, toText);
   if (read.ok) return read;
-  // Command lines that the first release accepted keep their exit status (`--lines 0` exits 1), so only an invalid
-  // query with `--grep` is a usage error.
+  // Only the node can check the pattern of `--grep`.
   if (read.error.code === "invalid-query" && args.flags.has("grep")) return err({ ...read.error, code: "usage" });
-  // This matches the error text of a first-release node.
-  if (!read.error.message.includes("is not one of this node's services")) return read;
-  return {
-    ok: false,
-    error: {
-      ...read.error,
-      hint:
-        read.error.hint ?? "the node runs an older release; upgrade it to read the logs of the kernel and other units",
-    },
-  };
+  return read;
 }
 
 function logQuery({ positionals, flags }: ParsedArguments): Result<LogStreamRequest["query"], AppError> {

@@ -73,7 +73,6 @@ export const nodeActionCommands: readonly CctlCommand[] = [
   },
   {
     words: ["remove-unfinished-member"],
-    aliases: ["free-member"],
     operands: "ADDR",
     summary: "Remove half-joined etcd members, through a running controller",
     example: "cctl remove-unfinished-member c1",

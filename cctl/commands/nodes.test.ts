@@ -117,7 +117,9 @@ describe("status of several nodes", () => {
     const red = "\u001b[31m";
     const row = { seq: 1, atMs: 0, kind: "", message: "", route: "", outcome: "", requester: { kind: "local" } };
     const body = `${JSON.stringify({ ...row, severity: red, status: red, state: red, reasons: [] })}\n`;
-    const node = await startScriptedNode(() => ({ body }));
+    const node = await startScriptedNode(({ path }) => ({
+      body: path.includes("heartbeat") ? `${body}{"mark":"end"}\n` : body,
+    }));
     started.push(node);
     const { cctl } = await cctlWithNodes({ n1: node });
     for (const verb of ["events", "audit", "diff"]) expect((await cctl(`${verb} n1`)).out).toContain("\\x1b[31m");

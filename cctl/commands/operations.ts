@@ -51,13 +51,7 @@ async function printOperationList(
   const response = await client.get(page.size === 0 ? "/v1/operations" : `/v1/operations?${page.toString()}`);
   if (!response.ok)
     return response.error.code === "invalid-query" ? err({ ...response.error, code: "usage" }) : response;
-  const { operations: listed, next } = response.value.json;
-  // A first-release node ignores `limit` and `after`, and lists the newest operations.
-  if (listed.length > Number(page.get("limit") ?? Infinity) || listed.some(({ id }) => id === page.get("after"))) {
-    return fail("too-old", `${client.label} runs an older release that can list only its newest 50 operations`, {
-      hint: "retry without --limit and --after, or upgrade the node",
-    });
-  }
+  const { next } = response.value.json;
   printResponse(context, response.value, formatOperationTable);
   if (next !== undefined && context.output === "text")
     context.io.err(`to list older operations, pass --after ${escapeControlChars(next)}\n`);

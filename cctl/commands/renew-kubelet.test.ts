@@ -56,11 +56,3 @@ test("fails without a controller of the worker's cluster", async () => {
   });
   expect(nodes.flatMap(listReceivedRequests)).not.toContain("POST /v1/join-token");
 });
-
-test("says that an older release cannot renew", async () => {
-  const cctl = await createSite(["a"], true);
-  expect(await cctl("pki renew-kubelet n0")).toMatchObject({
-    status: 1,
-    err: expect.stringContaining("n0 runs a release"),
-  });
-});

@@ -9,7 +9,6 @@ import { listRespondingNodes, notEnrolledError, selectNodes, type SelectedNodes 
 import { followOperation } from "../shell/follow.ts";
 import { printJsonOrYaml } from "../shell/print-response.ts";
 import { IDENTITY_TIMEOUT_MS, queryNodeStatuses } from "../nodes/query-nodes.ts";
-import { isUnknownRoute } from "../client/too-old.ts";
 import { createJoinToken } from "../cluster/join-tokens.ts";
 import { reissueExpiredCertificate } from "./pki.ts";
 import { needsRunReport, printRunReport } from "../engine/report.ts";
@@ -123,13 +122,7 @@ async function checkRenewalIsDue(context: CctlContext, { label, client, status }
       return fail(followed.error.code, `${label} was already renewing its certificates`, { cause: followed.error });
   }
   const plan = await client.post(`${PATH}?dryRun=true`, {});
-  if (plan.ok) return ok(plan.value.json.status !== "unchanged");
-  if (!isUnknownRoute(plan.error)) return plan;
-  const hasExpired = status.certificates?.some((each) => each.name === "kubelet client" && each.daysLeft < 0);
-  if (hasExpired === false) return ok(false);
-  return fail("too-old", `${label} runs a release that cannot renew its kubelet certificate`, {
-    hint: `run \`cctl reset ${label}\`, which keeps only the data disks, and join the node again`,
-  });
+  return plan.ok ? ok(plan.value.json.status !== "unchanged") : plan;
 }
 
 /** Controllers come first, because they sign the workers' certificates. Those that may be down go before the others. */

@@ -161,12 +161,4 @@ describe("cctl reset --keep-claim", () => {
       ).status,
     ).toBe(0);
   });
-
-  test("names the upgrade command for a node of an older release", async () => {
-    const message = 'unrecognized key: "keepClaim"';
-    const problems = [{ severity: "error", code: "unrecognized_keys", path: "", message }];
-    const { host } = await enrollNode([], () => ({ status: 400, body: { reason: "invalid-body", problems } }));
-    const result = await runCctl(host, argv);
-    expect([result.status, result.err]).toEqual([1, expect.stringContaining("cctl upgrade node1 BUNDLE")]);
-  });
 });

@@ -13,7 +13,7 @@ import { NO_BACKUP_FLAG } from "../cli/no-backup-flag.ts";
 import { makeSafetyCopies, planErasureOnNode } from "../erasure/copy.ts";
 import { describeErasure, formatErasurePlan, listVolumesErasedByReset } from "../erasure/plan.ts";
 import { type ResponseBody, printResponseUnlessText } from "../shell/print-response.ts";
-import { explainResetRefusal, resetNode } from "../actions/reset-node.ts";
+import { resetNode } from "../actions/reset-node.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 import { findManagedNodes } from "../store/managed-nodes.ts";
@@ -57,7 +57,7 @@ const planReset: NodeChangePlanner = async (client, { flags }, context) => {
   const planned = await client.post("/v1/lifecycle/reset?dryRun=true", body);
   if (!planned.ok) {
     if (isDryRun && context.output === "text") await printPlanWithOverrides(context, client, body, planned.error);
-    return err(explainResetRefusal(isDryRun ? wouldBeRefused(planned.error) : planned.error, client));
+    return err(isDryRun ? wouldBeRefused(planned.error) : planned.error);
   }
   const plan = planned.value.json;
   const erasure = await planErasureOnNode(client, listVolumesErasedByReset(plan), { flags });
@@ -72,7 +72,7 @@ const planReset: NodeChangePlanner = async (client, { flags }, context) => {
   return ok({
     text: formatResetPlan(client.label, plan) + copyLines.join("") + suggestion,
     response: planned.value,
-    error: body.keepClaim === true && plan.keepsClaim !== true ? losesClaim : erasure.value.error,
+    error: body.keepClaim === true && !plan.keepsClaim ? losesClaim : erasure.value.error,
     question: [`Type ${plan.hostname} to confirm the reset`, ...describeErasure(erasure.value)].join(", and "),
     typed: {
       word: plan.hostname,
@@ -97,7 +97,7 @@ const NO_TERMINAL_ERROR = appError(
 );
 
 const formatResetOutcome = ({ name }: NodeClient, { keepsClaim }: ResetAnswer): string =>
-  keepsClaim === true
+  keepsClaim
     ? `reset: the node reboots, still claimed and with the same fingerprint; give it a document with: cctl apply ${name} --file FILE\n`
     : "reset: the node reboots unclaimed, with a new fingerprint; its console shows the claim code to claim it\n";
 

@@ -10,7 +10,6 @@ import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { createProgressLine } from "../shell/follow.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
-import { explainTooOld } from "../client/too-old.ts";
 import { escapeControlChars } from "../output/printable.ts";
 
 /** The download limit: twice the maximum that a node puts into the archive before compression. */
@@ -56,12 +55,7 @@ async function support(
   show(`${client.value.label} is collecting the support archive (up to two minutes)`);
   const bytes = await collectStream(client.value.download("/v1/support", MAX_BYTES)).then(ok, streamErrorToResult);
   show(undefined);
-  if (!bytes.ok)
-    return explainTooOld(
-      bytes.error,
-      `${client.value.label} runs an older release that cannot create a support archive`,
-      "cctl status, operations, events and logs show most of the same information; or upgrade the node",
-    );
+  if (!bytes.ok) return bytes;
   const written = await files.write(file, bytes.value, { mode: 0o600, ...(!isForced && { isNew: true }) });
   if (!written.ok) return written.error.code === "EEXIST" ? existsError : written;
   const sizeBytes = bytes.value.length;

@@ -13,7 +13,6 @@ const SUCCESS = "unfenced: k0s is starting; the cluster responds once a majority
 
 export const unfenceCommand: CctlCommand = {
   words: ["unfence"],
-  aliases: ["overrule"],
   operands: "ADDR",
   summary: "Unfence a controller and keep its pre-restore data",
   example: "cctl unfence c1",

@@ -8,7 +8,7 @@ import { createNodeClient } from "../client/client.ts";
 import { changeNode, printOutcome, withoutQuestion } from "../shell/change.ts";
 import { describeResponse } from "../shell/outcome.ts";
 import { readNode } from "../shell/read.ts";
-import { explainMissingRoute, runVolumeTaskOnNode } from "../actions/volume-backup.ts";
+import { runVolumeTaskOnNode } from "../actions/volume-backup.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatVolumeList, formatVolumeTable } from "../output/volume-backup.ts";
 
@@ -23,7 +23,7 @@ export const volumeBackupCommands: readonly CctlCommand[] = [
     flags: [],
     run: readNode(async (client, _, { clock }) => {
       const response = await client.get("/v1/volume-backup");
-      if (!response.ok) return explainMissingRoute(client, response.error);
+      if (!response.ok) return response;
       return describeResponse(
         response,
         (status) => formatVolumeList(status, clock.nowMs()),

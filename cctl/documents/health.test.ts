@@ -8,7 +8,10 @@ const statusWith = (failed: readonly string[], more: object = {}) =>
     bootstrapped: true,
     storage: { arrays: [] },
     config: { state: "in-sync", reasons: [] },
-    health: { verdict: "degraded", checks: failed.map((name) => ({ name, ok: false })) },
+    health: {
+      verdict: "degraded",
+      checks: failed.map((name) => ({ name, code: name.split(" ")[0], subject: name.split(" ")[1], ok: false })),
+    },
     ...more,
   }) as unknown as NodeAnswer;
 
@@ -18,20 +21,20 @@ function fails(now: NodeAnswer, before: NodeAnswer, { cni = "kuberouter", skip =
 }
 
 test.each([
-  ["array data", false, true],
-  ["add-on metallb", true, true],
-  ["etcd member c3", false, true],
-  ["disk S6PNNJ0X", false, false],
-  ["clock", false, false],
-  ["dns", false, false],
-  ["node", true, true],
-  ["virtual address", true, true],
-  ["overlay wg0", true, true],
-  ["manifests shop", true, true],
-  ["mount /srv/data", true, true],
-  ["volume vault", true, true],
-  ["firewall", true, true],
-  ["a check of a later release", false, true],
+  ["array-degraded data", false, true],
+  ["addon-failing metallb", true, true],
+  ["etcd-member-down c3", false, true],
+  ["disk-failing S6PNNJ0X", false, false],
+  ["clock-suspect", false, false],
+  ["dns-silent", false, false],
+  ["node-not-ready", true, true],
+  ["vip-unheld", true, true],
+  ["overlay-down wg0", true, true],
+  ["manifests-rejected shop", true, true],
+  ["not-mounted /srv/data", true, true],
+  ["volume-locked vault", true, true],
+  ["firewall-changed", true, true],
+  ["of-a-later-release", false, true],
 ])("the check %s fails the run if it failed before: %p, and if it is new: %p", (name, ifOld, ifNew) => {
   const now = statusWith([name]);
   expect([fails(now, now), fails(now, statusWith([]))]).toEqual([ifOld, ifNew]);
@@ -48,7 +51,9 @@ test.each([
 });
 
 test("an unhealthy machine, a drift and a machine out of service fail the run", () => {
-  const unhealthy = statusWith([], { health: { verdict: "unhealthy", checks: [{ name: "array data", ok: false }] } });
+  const unhealthy = statusWith([], {
+    health: { verdict: "unhealthy", checks: [{ name: "array data", code: "array-degraded", ok: false }] },
+  });
   const drifted = statusWith([], { config: { state: "drifted", reasons: [] } });
   expect(fails(unhealthy, unhealthy)).toBe(true);
   expect([fails(drifted, statusWith([])), fails(drifted, drifted)]).toEqual([true, true]);
@@ -56,20 +61,22 @@ test("an unhealthy machine, a drift and a machine out of service fail the run", 
 });
 
 test("the drift of a degraded array, and a change that was already pending, do not fail a rerun", () => {
-  const array = statusWith(["array data"], { config: { state: "drifted", reasons: ["array data is degraded"] } });
+  const array = statusWith(["array-degraded data"], {
+    config: { state: "drifted", reasons: ["array data is degraded"] },
+  });
   const pending = statusWith([], { config: { state: "pending", reasons: ["the document was edited"] } });
   expect([fails(array, array), fails(pending, pending), fails(pending, statusWith([]))]).toEqual([false, false, true]);
 });
 
 test("a rejected manifest is not in force, but a failing disk is no difference from the file", () => {
   const document = { k0s: { patch: {} }, addons: [] } as unknown as Document;
-  const status = statusWith(["disk S6PNNJ0X", "manifests shop"]);
-  expect(listNotInForce({ status, document }, true)).toEqual(["manifests shop: failed"]);
+  const status = statusWith(["disk-failing S6PNNJ0X", "manifests-rejected shop"]);
+  expect(listNotInForce({ status, document }, true)).toEqual(["manifests-rejected shop: failed"]);
 });
 
 test("a skipped controller and a CNI that is yet to be installed do not fail the run", () => {
-  expect(fails(statusWith(["etcd member C3"]), statusWith([]), { skip: ["c3"] })).toBe(false);
-  expect(fails(statusWith(["node"]), statusWith([]), { cni: "custom" })).toBe(false);
+  expect(fails(statusWith(["etcd-member-down C3"]), statusWith([]), { skip: ["c3"] })).toBe(false);
+  expect(fails(statusWith(["node-not-ready"]), statusWith([]), { cni: "custom" })).toBe(false);
 });
 
 function evaluateAddon(report: object | undefined, { version = "2.0.0", runsPods = true } = {}) {

@@ -26,7 +26,7 @@ export function withoutWorkloadChecks(status: NodeAnswer): NodeAnswer {
   return { ...status, health: { ...status.health, checks } };
 }
 
-/** Workers, nodes of older releases and nodes with the simulator report no workloads. */
+/** Workers and nodes with the simulator report no workloads. */
 export function evaluateWorkloads(
   { workloads }: NodeAnswer,
   { runsPods, machines }: WorkloadExpectations,

@@ -14,7 +14,7 @@ export const isLeaderHostname = (hostname: string, leader: string | undefined): 
 export const isK0sDown = ({ status }: WithStatus<"kubernetes">): boolean => status.kubernetes?.active === false;
 
 export const hasExpiredCertificate = ({ status }: WithStatus<"certificates">): boolean =>
-  status.certificates?.some(({ name, daysLeft }) => daysLeft < 0 && /^(?:k0s|etcd|kubelet) /.test(name)) === true;
+  status.certificates.some(({ name, daysLeft }) => daysLeft < 0 && /^(?:k0s|etcd|kubelet) /.test(name));
 
 const moveToEnd = <N>(nodes: readonly N[], isLast: (node: N) => boolean): readonly N[] =>
   nodes.toSorted((a, b) => Number(isLast(a)) - Number(isLast(b)));

@@ -116,7 +116,7 @@ async function createWorkDirectory(
 
 async function buildIso(context: IsoContext, job: IsoJob): Promise<Result<CustomizedIso, AppError>> {
   const { input, output, additions, workDirectory } = job;
-  const source = await inspectCoriumIso(context, input, workDirectory);
+  const source = await inspectCoriumIso(context, input);
   if (!source.ok) return source;
   const isSigned = source.value.paths.includes("/corium/initrd.sig");
   if (isSigned && (additions.authority !== undefined || additions.kernelArgs.length > 0)) {
@@ -127,11 +127,6 @@ async function buildIso(context: IsoContext, job: IsoJob): Promise<Result<Custom
         hint: "pass kernel arguments to `./dev image --args`; set api.operatorCA in a document and pass that with --config",
       },
     );
-  }
-  if (additions.authority !== undefined && !source.value.loadsMediaOverlay) {
-    return fail("old-iso", `${input} is from an earlier release, which does not support --operator-ca`, {
-      hint: "use a newer ISO, or set api.operatorCA in a document and pass that with --config",
-    });
   }
   const stored =
     additions.authority === undefined

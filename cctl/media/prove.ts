@@ -57,7 +57,7 @@ export async function proveBootedFromMedia(
     const match = keys.value.find(({ key }) => isMediaProofValid(json.proof, key, { fingerprint, nonce }));
     return ok(match && { fingerprint, origin: match.origin });
   }
-  // The node has no key or runs an older release, is unclaimed, or belongs to another CA.
+  // The node has no key, is unclaimed, or belongs to another CA.
   if (status === 404 || json.reason === "claim-first" || json.reason === "wrong-ca") return ok(undefined);
   return err(errorFromResponse(formatNodeAddress(address), status, json));
 }

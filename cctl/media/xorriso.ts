@@ -10,14 +10,10 @@ export interface SourceIso {
   /** The absolute path, which xorriso cannot mistake for an option. */
   readonly path: string;
   readonly paths: readonly string[];
-  /** The ISO's GRUB loads a media overlay. Earlier releases do not. */
-  readonly loadsMediaOverlay: boolean;
 }
 
 export const MEDIA_OVERLAY_PATH = "/corium/media.img";
-const GRUB_CONFIG_PATH = "/boot/grub/grub.cfg";
-const MAX_GRUB_CONFIG_BYTES = 1024 * 1024;
-const REQUIRED_PATHS = [GRUB_CONFIG_PATH, "/corium/vmlinuz", "/corium/initrd", "/corium/root.img"];
+const REQUIRED_PATHS = ["/boot/grub/grub.cfg", "/corium/vmlinuz", "/corium/initrd", "/corium/root.img"];
 const VOLUME_DESCRIPTOR_OFFSET = 32_768;
 const SECTOR_BYTES = 512;
 const XORRISO_TIMEOUT_MS = 1_800_000;
@@ -27,12 +23,8 @@ const notCoriumIso = (file: string, reason: string): Result<never, AppError> =>
     hint: "pass the corium-VERSION-ARCH.iso of a release",
   });
 
-/** Checks that a file is a complete Corium ISO and lists its contents. `workDirectory` receives a temporary file. */
-export async function inspectCoriumIso(
-  context: IsoContext,
-  file: string,
-  workDirectory: string,
-): Promise<Result<SourceIso, AppError>> {
+/** Checks that a file is a complete Corium ISO and lists its contents. */
+export async function inspectCoriumIso(context: IsoContext, file: string): Promise<Result<SourceIso, AppError>> {
   const checked = await checkIsoHeaders(context, file);
   if (!checked.ok) return checked;
   const path = await context.files.realpath(file);
@@ -43,17 +35,7 @@ export async function inspectCoriumIso(
   const paths = listed.value.split("\n").map((line) => line.replace(/^'(.*)'$/, "$1"));
   const missing = REQUIRED_PATHS.find((each) => !paths.includes(each));
   if (missing !== undefined) return notCoriumIso(file, `it has no ${missing}`);
-  // A link would be extracted as a link, and then be followed on this machine.
-  const entry = await runXorriso(context, [...input, "-lsdl", GRUB_CONFIG_PATH]);
-  if (!entry.ok) return entry;
-  const sizeBytes = /^-(?:\S+\s+){4}(\d+) /.exec(entry.value)?.[1];
-  if (sizeBytes === undefined || Number(sizeBytes) > MAX_GRUB_CONFIG_BYTES)
-    return notCoriumIso(file, `its ${GRUB_CONFIG_PATH} is not a regular file of at most 1 MiB`);
-  const copy = `${workDirectory}/grub.cfg`;
-  const extracted = await runXorriso(context, [...input, "-osirrox", "on", "-extract", GRUB_CONFIG_PATH, copy]);
-  const grubConfig = extracted.ok ? await context.files.readText(copy, { maxBytes: MAX_GRUB_CONFIG_BYTES }) : extracted;
-  if (!grubConfig.ok) return grubConfig;
-  return ok({ path: path.value, paths, loadsMediaOverlay: grubConfig.value.includes(MEDIA_OVERLAY_PATH) });
+  return ok({ path: path.value, paths });
 }
 
 /** xorriso treats any other file as blank media, so the label and the size are checked here. */

@@ -13,13 +13,13 @@ const CLUSTER_FILE = `machines:
 const NETBOOT = ["--netboot", "/pxe", "--interface", "missing0"];
 const APPLY = ["cluster", "apply", "-f", "cluster.yaml"];
 
-function createHost(script = "kernel vmlinuz ${args} ${extra-args}") {
-  const files = Object.fromEntries(listPxeFiles("amd64").map((name) => [`/pxe/${name}`, script]));
-  return fakeHost({ files: { ...files, "cluster.yaml": CLUSTER_FILE } });
+function createHost() {
+  const files = Object.fromEntries(listPxeFiles("amd64").map((name) => [`/pxe/${name}`, "content"]));
+  return fakeHost({ files: { ...files, "/pxe/architecture": "amd64", "cluster.yaml": CLUSTER_FILE } });
 }
 
-async function apply(flags: readonly string[], script?: string) {
-  const host = createHost(script);
+async function apply(flags: readonly string[]) {
+  const host = createHost();
   await runCctl(host, ["pki", "init"]);
   return runCctl(host, [...APPLY, ...flags]);
 }
@@ -45,5 +45,4 @@ test("names the machines that need the consent before they boot", async () => {
 
 test("refuses a consent that would not reach the machines", async () => {
   expect((await apply(["--acknowledge-pcr7"])).err).toContain("needs --netboot");
-  expect((await apply([...NETBOOT, "--acknowledge-pcr7"], "kernel vmlinuz ${args}")).err).toContain("are too old");
 });

@@ -1,10 +1,6 @@
 /** Passes on the owner's consent to TPM encryption without Secure Boot, which iPXE needs to be off. */
 import type { ClusterMachine } from "../../config/cluster/model.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FlagSpec } from "../../lib/core/arguments.ts";
-import type { Files } from "../../lib/core/ports.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
-import type { PxeDirectories } from "./image.ts";
 
 export const pcr7ConsentFlag = {
   name: "acknowledge-pcr7",
@@ -23,20 +19,4 @@ export function formatMissingConsentWarning(machines: readonly ClusterMachine[])
     `cctl: warning: network boot needs Secure Boot off, so ${names.join(", ")} will refuse to encrypt with the TPM\n` +
     `  hint: if you only need to protect disks that leave the machine, add --${pcr7ConsentFlag.name}\n`
   );
-}
-
-/** Older PXE files would ignore the consent. Their installer also binds to a PCR 7 that the first boot does not have. */
-export async function checkPxeFilesAcceptConsent(
-  files: Files,
-  directories: PxeDirectories,
-): Promise<Result<void, AppError>> {
-  for (const directory of directories.values()) {
-    const script = await files.readText(`${directory}/boot.ipxe`);
-    if (!script.ok) return script;
-    if (!script.value.includes("${extra-args}"))
-      return fail("netboot", `the PXE files in ${directory} are too old for --${pcr7ConsentFlag.name}`, {
-        hint: "use the PXE files of this release",
-      });
-  }
-  return ok(undefined);
 }

@@ -44,11 +44,12 @@ async function listScriptDirectories(files: Files, parent: string): Promise<read
   return found;
 }
 
-/** The PXE files of release 0.1.0 do not name their architecture. */
+const COPY_HINT = { hint: "copy the whole directory of PXE files" };
+
 async function readPxeArchitecture(files: Files, directory: string): Promise<Result<Architecture, AppError>> {
   const path = join(directory, ARCHITECTURE_FILE);
   const text = await files.readText(path);
-  if (!text.ok && text.error.code === "ENOENT") return ok("amd64");
+  if (!text.ok && text.error.code === "ENOENT") return fail("netboot", `${path} is missing`, COPY_HINT);
   if (!text.ok) return fail("netboot", text.error.message, { hint: `run: sudo chmod -R a+rX ${directory}` });
   const architecture = parseArchitecture(text.value);
   return architecture === undefined
@@ -68,12 +69,8 @@ async function checkPxeFile(
   const accessHint = { hint: `run: sudo chmod -R a+rX ${directory}` };
   const stat = await files.stat(path);
   if (!stat.ok) return fail("netboot", stat.error.message, accessHint);
-  const copyHint = { hint: "copy the whole directory of PXE files" };
-  if (stat.value?.kind !== "file") {
-    const hint = "the PXE files of earlier releases have no iPXE loaders; use those of this release";
-    return fail("netboot", `${path} is missing`, isLoader ? { hint } : copyHint);
-  }
-  if (stat.value.sizeBytes === 0) return fail("netboot", `${path} is empty`, copyHint);
+  if (stat.value?.kind !== "file") return fail("netboot", `${path} is missing`, COPY_HINT);
+  if (stat.value.sizeBytes === 0) return fail("netboot", `${path} is empty`, COPY_HINT);
   const read = await files.read(path, { maxBytes: 0 });
   if (!read.ok && read.error.code !== "EFBIG") return fail("netboot", read.error.message, accessHint);
   if (isLoader && isDnsmasqRoot && (stat.value.mode & 0o004) === 0)

@@ -12,7 +12,6 @@ import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { buildDnsmasqArgv, buildSetprivArgv } from "./argv.ts";
 import { NETBOOT_CONNECTION_LIMITS, limitConnections } from "./connections.ts";
-import { checkPxeFilesAcceptConsent } from "./consent.ts";
 import { findPxeDirectories } from "./image.ts";
 import { createLeaseTracker } from "./leases.ts";
 import {
@@ -52,10 +51,6 @@ export async function findNetbootResources(
   const isDnsmasqRoot = process.geteuid?.() === 0;
   const directories = await findPxeDirectories(context.files, options.image, { isDnsmasqRoot });
   if (!directories.ok) return directories;
-  if (options.acknowledgesPcr7 === true) {
-    const accepted = await checkPxeFilesAcceptConsent(context.files, directories.value);
-    if (!accepted.ok) return accepted;
-  }
   const network = await findInterface(context, options.interfaceName);
   if (!network.ok) return network;
   const dnsmasqProgram = await findProgram(context, "dnsmasq", "dnsmasq-base");

@@ -25,6 +25,7 @@ async function createSite() {
   const image = join(lan.directory, "pxe");
   mkdirSync(join(image, "ipxe"), { recursive: true });
   for (const name of [...listPxeFiles("amd64"), "private.txt"]) writeFileSync(join(image, name), `content of ${name}`);
+  writeFileSync(join(image, "architecture"), "amd64\n");
   const bundle = join(lan.directory, "server.mjs");
   await runProgramOrThrow([process.execPath, "build", "--target=node", `--outfile=${bundle}`, NETBOOT_SERVER_SOURCE]);
   await runProgramOrThrow(["chmod", "-R", "a+rX", lan.directory]);

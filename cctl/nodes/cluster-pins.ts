@@ -8,7 +8,6 @@ import { findPinAtAddress, findRecordedPin, hasOtherRecordedMac, presumePinByNam
 import { type OpenRecord, openClusterRecord } from "../store/open-cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import { findHeldNetwork, listStoredHubAddresses, withoutPinsOf } from "../store/sites.ts";
-import { listReportedMacs } from "./identity.ts";
 import { IDENTITY_TIMEOUT_MS, queryNodeStatuses } from "./query-nodes.ts";
 
 export interface ClusterPins {
@@ -66,7 +65,7 @@ export async function findClusterPins(
   const identified = stored.map(({ machine, pin }) => {
     const reporting = results.value.filter(
       ({ pinned, status }) =>
-        pinned?.name === machine.name && status.ok && listReportedMacs(status.value.node)?.includes(machine.mac ?? ""),
+        pinned?.name === machine.name && status.ok && status.value.node.macAddresses.includes(machine.mac ?? ""),
     );
     return { machine, pin: reporting.length === 1 ? reporting[0]?.pinned : pin };
   });

@@ -12,8 +12,7 @@ import { type TunnelStatus, findReportedTunnel } from "./tunnel.ts";
 /** The default of `cluster.name`. */
 const DEFAULT_CLUSTER_NAME = "corium";
 
-export type IdentityStatus = Pick<NodeAnswer, "role" | "cluster" | "clusterID" | "macAddresses" | "setup"> &
-  TunnelStatus;
+export type IdentityStatus = Pick<NodeAnswer, "role" | "cluster" | "clusterID" | "macAddresses"> & TunnelStatus;
 
 export interface RespondingMachine {
   readonly machine: ListedMachine;
@@ -27,10 +26,6 @@ export interface ExpectedCluster {
   /** The store's records of other clusters that have the same name. */
   readonly otherRecords: readonly StoredClusterRecord[];
 }
-
-/** Returns undefined for a node in service that runs an older release. */
-export const listReportedMacs = (status: IdentityStatus): readonly string[] | undefined =>
-  status.macAddresses ?? status.setup?.macAddresses;
 
 /** Checks that all nodes that report a cluster ID report the same one. */
 export function checkSameClusterId(
@@ -91,8 +86,8 @@ export function findOtherSite(
 }
 
 function findMacMismatch({ machine, pin, status }: RespondingMachine): AppError | undefined {
-  const macs = listReportedMacs(status);
-  if (machine.mac === undefined || macs === undefined || macs.includes(machine.mac)) return undefined;
+  const macs = status.macAddresses;
+  if (machine.mac === undefined || macs.includes(machine.mac)) return undefined;
   return appError(
     "other-machine",
     `the machine at ${pin.address} has no network interface with the MAC address ${machine.mac}; it has ${macs.join(", ") || "none"}`,

@@ -71,7 +71,7 @@ export async function pinAndNameNode(
     else if (previousName !== undefined || pinned.value === undefined)
       note(`this node is also listed at ${other}; if it no longer uses that address: cctl forget ${other}`);
   }
-  // The first release accepted any name, so this only warns about a name that `cctl rename` would refuse.
+  // The node is already claimed, so this only warns about a name that `cctl rename` would refuse.
   if (node.chosen !== undefined && !isValidLocalNodeName(node.chosen)) {
     note(
       `'${node.chosen}' is hard to use as a node name: expected ${LOCAL_NODE_NAME_RULE}; to change it: cctl rename ${address} NAME`,

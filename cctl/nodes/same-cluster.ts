@@ -1,4 +1,4 @@
-/** Finds out which cluster a node is in: from the ID that it reports, or for an older release from the store. */
+/** Finds out which cluster a node is in: from the ID that it reports, or from the store if it reports none. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";

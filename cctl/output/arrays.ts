@@ -6,7 +6,7 @@ import { escapeControlChars } from "./printable.ts";
 
 type ArrayAnswer = NodeAnswer["storage"]["arrays"][number];
 
-export const formatInactiveRaidMembers = ({ members = [] }: ArrayAnswer): readonly string[] =>
+export const formatInactiveRaidMembers = ({ members }: ArrayAnswer): readonly string[] =>
   members
     .filter(({ state }) => state !== "active")
     .map(({ serial, device, state }) => {

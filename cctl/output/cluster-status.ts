@@ -34,7 +34,7 @@ export function formatClusterStatus(machines: readonly MachineStatus[], paint: C
 /** A node knows the other holders only by MAC address. One that belongs to none of `nodes` stays as it is. */
 function nameVipHolders(node: NodeAnswer, nodes: readonly NodeAnswer[]): NodeAnswer {
   if (node.ha?.others === undefined) return node;
-  const others = node.ha.others.map((mac) => nodes.find((one) => one.macAddresses?.includes(mac))?.hostname ?? mac);
+  const others = node.ha.others.map((mac) => nodes.find((one) => one.macAddresses.includes(mac))?.hostname ?? mac);
   return { ...node, ha: { ...node.ha, others } };
 }
 

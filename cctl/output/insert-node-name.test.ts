@@ -24,9 +24,10 @@ test("replaces NODE with the node's name in hints, but not in JSON, YAML or jour
   using site = await setUpCctlWithScriptedNode(({ path }) => {
     if (path.startsWith("/v1/health"))
       return { body: { status: "ok", verdict: "degraded", problems: [WITH_PLACEHOLDER] } };
+    if (path.includes("heartbeat")) return { body: `${JSON.stringify(line)}\n{"mark":"end"}\n` };
     return path === "/v1/disks" ? { status: 409, body: { error: WITH_PLACEHOLDER } } : { body: line };
   });
-  for (const commandLine of ["health n1", "disks n1", "events n1"])
+  for (const commandLine of ["health n1", "disk list n1", "events n1"])
     expect((await site.cctl(commandLine)).all).toContain(WITH_NAME);
   for (const commandLine of ["health n1 -ojson", "health n1 -oyaml", "events n1 -ojson", "logs n1"])
     expect((await site.cctl(commandLine)).out).toContain(WITH_PLACEHOLDER);
@@ -39,8 +40,7 @@ test("does not insert the name into a document or into a command meant for anoth
       plan: { hint: WITH_NAME },
     },
   );
-  const other =
-    "`cctl remove-unfinished-member CONTROLLER`, restart k0s on that controller (`cctl restart NODE k0scontroller`)";
+  const other = "`cctl remove-unfinished-member CONTROLLER`";
   expect(fillNodeNamePlaceholders(`${other}, and \`cctl retry\` here`, "n1")).toBe(
     `${other}, and \`cctl retry n1\` here`,
   );
@@ -59,10 +59,10 @@ test.each([
 test.each([
   [{}, "apply its document first: cctl apply n1 --file FILE"],
   [{ givenRole: "single" }, "wait for its first boot to finish (cctl status n1"],
-])("ca rotate asks for a document only if the node has none: %j", async (configFields, hint) => {
+])("pki rotate-ca asks for a document only if the node has none: %j", async (configFields, hint) => {
   const config = { state: "unconfigured", ...configFields };
   const body = { operations: [], bootstrapped: false, management: { claimedBy: "x" }, health: { checks: [] }, config };
   using site = await setUpCctlWithScriptedNode(() => ({ body }));
   await site.cctl("--dir /new pki init");
-  expect((await site.cctl("ca rotate --to /new -y")).err).toContain(hint);
+  expect((await site.cctl("pki rotate-ca --to /new -y")).err).toContain(hint);
 });

@@ -4,24 +4,9 @@
  */
 import { parseJson } from "../../lib/core/json.ts";
 
-/** The lookbehind skips a message from the first release in which NODE means a different node. */
-const NODE_PLACEHOLDER = /(?<!that controller \(`)\b(cctl (?:--dir FOLDER )?(?:[a-z-]+ ){1,2})(?:NODE|ADDR)\b/g;
+const NODE_PLACEHOLDER = /\b(cctl (?:--dir FOLDER )?(?:[a-z-]+ ){1,2})(?:NODE|ADDR)\b/g;
 /** These commands always refer to the node that suggests them, and need its name to run. */
-const COMMAND_WITHOUT_NODE = /`(cctl (?:services|operations|disks|events|diff|retry))`/g;
-
-/** Older nodes suggest the former names of commands. This cctl shows the names that its help has. */
-const CURRENT_COMMAND_NAMES: ReadonlyMap<string, string> = new Map([
-  ["cluster peers", "cluster vrrp-peers"],
-  ["cluster password", "cluster vrrp-password"],
-  ["cluster private-key", "peer private-key"],
-  ["cluster preshared-key", "peer preshared-key"],
-  ["confirm-move", "nodes confirm-hardware"],
-  ["unlock", "luks unlock-system"],
-  ["recovery-key", "luks recovery-system"],
-  ["ca rotate", "pki rotate-ca"],
-  ["disks", "disk list"],
-]);
-const RENAMED_COMMAND = new RegExp(`(?<=\\bcctl )(?:${[...CURRENT_COMMAND_NAMES.keys()].join("|")})(?![\\w-])`, "g");
+const COMMAND_WITHOUT_NODE = /`(cctl (?:services|operations|disk list|events|diff|retry))`/g;
 
 /**
  * Replaces NODE or ADDR in suggested cctl commands with `name`. The placeholders CONTROLLER and WORKER mean other nodes
@@ -30,8 +15,7 @@ const RENAMED_COMMAND = new RegExp(`(?<=\\bcctl )(?:${[...CURRENT_COMMAND_NAMES.
 export const fillNodeNamePlaceholders = (text: string, name: string): string =>
   text
     .replace(NODE_PLACEHOLDER, (_, command: string) => `${command}${name}`)
-    .replace(COMMAND_WITHOUT_NODE, (_, command: string) => `\`${command} ${name}\``)
-    .replace(RENAMED_COMMAND, (released) => CURRENT_COMMAND_NAMES.get(released) ?? released);
+    .replace(COMMAND_WITHOUT_NODE, (_, command: string) => `\`${command} ${name}\``);
 
 /**
  * The response fields that hold human-readable messages. Documents, files and diffs are in other fields, which must

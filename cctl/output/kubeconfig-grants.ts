@@ -7,9 +7,6 @@ export const EMERGENCY_KEY = "the cluster's emergency key, which has full contro
 export const REVOCATION_LIMIT_NOTE =
   "cctl: note: revoking does not undo what an admin created or copied meanwhile, such as role bindings, tokens, privileged pods or the emergency key\n";
 
-export const formatFallbackWarning = (node: string): string =>
-  `cctl: warning: ${escapeControlChars(node)} runs an older release without revocable kubeconfigs, so this one is ${EMERGENCY_KEY}\n`;
-
 export const describeGrant = ({ id, user, role, expiresAt }: KubeconfigGrant): string =>
   escapeControlChars(`kubeconfig ${id} gives ${user} the ${role} role until ${expiresAt}`);
 

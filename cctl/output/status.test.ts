@@ -4,6 +4,8 @@ import { ok } from "../../lib/core/result.ts";
 import { formatClusterStatus } from "./cluster-status.ts";
 import { ansiColorizer, plainColorizer } from "./printable.ts";
 import { isHealthyAndInSync, describeControllerMismatches, formatNodeStatus } from "./status.ts";
+import { findArrayProblem } from "../../api/checks/arrays.ts";
+import { toFailedCheck } from "../../api/checks/report.ts";
 
 const node: NodeAnswer = {
   hostname: "node1",
@@ -13,12 +15,14 @@ const node: NodeAnswer = {
   role: "single",
   cluster: "shop",
   endpoint: "k8s.example",
+  macAddresses: [],
+  certificates: [],
   os: { name: "Debian GNU/Linux 13", kernel: "6.12.1", booted: { slot: "A", version: "0.1.0" } },
   kubernetes: { version: "v1.36.4+k0s.1", service: "k0scontroller", active: true, nodeReady: true },
   health: { verdict: "healthy", uptimeSeconds: 7265, checks: [{ name: "state", ok: true }] },
   management: { claimedBy: "SHA256:abc" },
   storage: {
-    arrays: [{ name: "data", level: "raid1", state: "clean", active: 2, expected: 2 }],
+    arrays: [{ name: "data", level: "raid1", state: "clean", active: 2, expected: 2, members: [] }],
     mounts: [
       {
         path: "/var/lib/k0s",
@@ -67,7 +71,11 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
 
   test.each(["live", "maintenance", "provisioning"] as const)("does not call a node healthy in phase %s", (phase) => {
     expect(formatNodeStatus({ ...node, phase }, plainColorizer)).toContain("health       pending, up 2h1m\n");
-    const health = { ...node.health, verdict: "degraded", checks: [{ name: "bootstrap", ok: false }] } as const;
+    const health = {
+      ...node.health,
+      verdict: "degraded",
+      checks: [{ name: "bootstrap", code: "bootstrap-failed", ok: false }],
+    } as const;
     expect(formatNodeStatus({ ...node, phase, health }, plainColorizer)).toContain("health       degraded");
   });
 
@@ -80,7 +88,7 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
       nodeReady: false,
       nodeStarting: true,
     } as const;
-    const check = { name: "node", ok: false, message };
+    const check = { name: "node", code: "node-starting", ok: false, message };
     const health = { ...node.health, verdict: "degraded" } as const;
     const text = formatNodeStatus(
       { ...node, kubernetes: starting, health: { ...health, checks: [check] } },
@@ -88,7 +96,7 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
     );
     expect(text).toContain("health       starting, up 2h1m\n             node: starting for the first time: waiting");
     expect(text).toContain("k0scontroller active, node starting\n");
-    const more = { ...health, checks: [check, { name: "array data", ok: false }] };
+    const more = { ...health, checks: [check, { name: "array data", code: "array-degraded", ok: false }] };
     expect(formatNodeStatus({ ...node, kubernetes: starting, health: more }, plainColorizer)).toContain(
       "health       degraded",
     );
@@ -212,9 +220,9 @@ describe("next-step hints", () => {
     { device: "/dev/vdb", serial: "A", state: "active" },
     { device: "/dev/vdc", serial: "B", state: "failed" },
   ] as const;
-  const withArray = (more: Partial<NodeAnswer["storage"]["arrays"][number]>, message: string): string => {
+  const withArray = (more: Partial<NodeAnswer["storage"]["arrays"][number]>): string => {
     const array = { name: "data", level: "raid1", state: "degraded", active: 1, expected: 2, members, ...more };
-    const checks = [{ name: "array data", ok: false, message }];
+    const checks = [toFailedCheck(findArrayProblem(array)!)];
     const health = { verdict: "degraded", uptimeSeconds: 1, checks } as const;
     const config = { state: "drifted", reasons: ["array data is degraded with 1 of 2 members"] } as const;
     return formatNodeStatus(
@@ -225,7 +233,7 @@ describe("next-step hints", () => {
   };
 
   test("reports a degraded array once, with the command to repair it", () => {
-    const text = withArray({}, "degraded, 1 of 2 members");
+    const text = withArray({});
     expect(text).toContain(
       "health       degraded, up 1s\n" +
         "             array data: degraded, 1 of 2 members, raid1\n" +
@@ -237,12 +245,9 @@ describe("next-step hints", () => {
   });
 
   test("does not suggest replacing a disk while an array rebuilds or awaits its start", () => {
-    const rebuilding = withArray({ state: "rebuilding", progressPercent: 41.6 }, "rebuilding, 1 of 2 members");
+    const rebuilding = withArray({ state: "rebuilding", progressPercent: 41.6 });
     expect(rebuilding).toContain("array data: rebuilding, 1 of 2 members, raid1, 42 %\n");
-    const waiting = withArray(
-      { state: "inactive", active: 0, awaitsStart: "safe" },
-      "inactive, 0 of 2 members; start it",
-    );
+    const waiting = withArray({ state: "inactive", active: 0, awaitsStart: "safe" });
     expect(waiting).toMatch(/array data: inactive, 0 of 2 members, raid1\n[^]* fix: .*`cctl array start n1 data`/);
     expect(rebuilding + waiting).not.toContain("cctl disk");
   });
@@ -253,7 +258,7 @@ describe("next-step hints", () => {
     expect(formatNodeStatus(empty, plainColorizer, "n1")).toEndWith(
       "next         the node has no document yet; run cctl apply n1 --file FILE\n",
     );
-    const failed = { ...empty.health, checks: [{ name: "bootstrap", ok: false }] };
+    const failed = { ...empty.health, checks: [{ name: "bootstrap", code: "bootstrap-failed", ok: false }] };
     for (const other of [
       node,
       { ...empty, operation: { id: "op1", kind: "bootstrap" } },

@@ -210,7 +210,7 @@ export function buildStatusRows(
           : `received ${formatSize(peer.receivedBytes)}, sent ${formatSize(peer.sentBytes)}`;
       add("", `peer ${escapeControlChars(peer.publicKey)}`, at, handshakeText, traffic);
       if (peer.cause !== undefined) {
-        const text = `${escapeControlChars(peer.state ?? "no contact")}: ${escapeControlChars(peer.cause)}`;
+        const text = `${escapeControlChars(peer.state)}: ${escapeControlChars(peer.cause)}`;
         add("", `  ${isWireguardPeerIdle(peer.state) ? text : paint(text, "red")}`);
       }
     }
@@ -256,7 +256,7 @@ const CA_EXPIRY_WARNING_DAYS = 365;
  * Lists the certificates that expire soon. Those with the same expiry share a line, because k0s creates a dozen at
  * once. The API certificate is skipped, because it is pinned.
  */
-function formatExpiringCertificates({ certificates = [] }: NodeAnswer): readonly string[] {
+function formatExpiringCertificates({ certificates }: NodeAnswer): readonly string[] {
   const groups = new Map<string, string[]>();
   for (const { name, notAfter, daysLeft, renewal } of certificates) {
     if (daysLeft >= (/\bca$/i.test(name) ? CA_EXPIRY_WARNING_DAYS : EXPIRY_WARNING_DAYS) || name === "api") continue;
@@ -319,7 +319,7 @@ export function describeControllerMismatches(nodes: readonly NodeAnswer[]): read
   for (const node of nodes) {
     const { hostname, config } = node;
     if (config.clusterDigest === undefined) continue;
-    // An older node reports no ID, so it is compared with a cluster of the same name and endpoint.
+    // A node that reports no ID is compared with a cluster of the same name and endpoint.
     const alike = nodes.filter(({ cluster, endpoint }) => cluster === node.cluster && endpoint === node.endpoint);
     const cluster = formatClusterLabel(node.cluster ?? "", [node, ...alike]);
     const digests = byCluster.get(cluster) ?? new Map<string, string[]>();

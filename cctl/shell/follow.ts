@@ -51,11 +51,8 @@ export async function followOperationUntilGone<Gone = never>(
   let lostAtMs: number | undefined;
   const path = `/v1/operations/${encodeURIComponent(id)}?follow=true&heartbeat=true` as const;
   for (;;) {
-    let [hasHeartbeats, hasLines] = [false, false];
     const onLine = (line: string): void => {
-      const operation = parseOperation(line);
-      if (operation === undefined) hasHeartbeats = true;
-      else [last, hasLines] = [operation, true];
+      last = parseOperation(line) ?? last;
       [lostAtMs, sinceMs] = [undefined, context.clock.monotonicMs()];
       show(formatOperationProgress(last));
     };
@@ -80,9 +77,7 @@ export async function followOperationUntilGone<Gone = never>(
       show(undefined);
       return err(lostContactError(`lost the connection while following ${options.name}`, lost, streamed.error));
     }
-    // Nodes of the first release send no heartbeat and are silent during a long step, so reconnect without reporting
-    // them as unreachable.
-    const isSilent = !streamed.ok && !(hasLines && !hasHeartbeats);
+    const isSilent = !streamed.ok;
     show(isSilent ? `waiting for ${client.label} to respond again` : formatOperationProgress(last));
     if (isSilent) options.onSilence?.();
     if (isSilent && !context.io.signal.aborted) reportLostContact(context, lost, reconnectTimeoutMs);

@@ -4,7 +4,7 @@ import { isHealthyAndInSync } from "../output/status.ts";
 import { sortNaturally } from "../store/pins.ts";
 import type { NodeMembership, Site, SiteMember } from "./model.ts";
 
-/** Groups the nodes of older releases, which report no cluster ID. */
+/** Groups the nodes that report no cluster ID, such as those that are not in service yet. */
 const keyWithoutId = ({ recordName, role, pin, cluster, endpoint = "" }: NodeMembership): string =>
   recordName ?? (role === "single" ? pin.fingerprint : `${cluster} ${endpoint}`);
 

@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { formatAwaitingConfirmation } from "../../apply/confirmation.ts";
 import type { StoryNode } from "../../test/stories/story-node.ts";
 import {
   type UiTestSession,
@@ -83,17 +82,12 @@ test("counts the remaining time by the node's clock, and requires the name to co
   expect([recorded(), node.state.operations.get(waits)?.phase]).toEqual([base, "cancelled"]);
 });
 
-test.each([
-  ["comes from its own field, whatever the message says", "it waits", true],
-  ["is parsed from the message of a node that lacks that field", undefined, false],
-])("the remaining time %s", async (_, message, hasField) => {
-  const requester = { kind: "local" } as const;
-  if (hasField) await applyAtTerminal(changed, "--confirm-within", "1h");
-  else node.state.operations.begin({ kind: "apply", requester, version: "0.1.0", atMs: 0 });
+test("the remaining time comes from its own field, whatever the message and the node's clock say", async () => {
+  await applyAtTerminal(changed, "--confirm-within", "1h");
   const id = node.state.operations.running()?.id ?? "";
   node.machine.clock.nowMs = () => Date.now() + 5 * 3_600_000;
   node.state.operations.phase(id, "awaiting-confirmation", 0);
-  node.state.operations.message(id, message ?? formatAwaitingConfirmation(id, {}, Date.now() + 6 * 3_600_000), 0);
+  node.state.operations.message(id, "it waits", 0);
   const { running } = await session.row("n1", (row) => row.running !== undefined);
   expect(Math.round((running?.leftMs ?? 0) / 3_600_000)).toBe(1);
 });

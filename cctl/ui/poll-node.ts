@@ -1,9 +1,8 @@
 /** Polls one node for its status and its current or most recent operation. */
-import { parseAwaitingConfirmation } from "../../api/confirmation.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { type Operation, isOperationFinished } from "../../api/records.ts";
-import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { isOperationFinished } from "../../api/records.ts";
+import { createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { formatOperationProgress } from "../shell/follow.ts";
 import { queryWithDeadline } from "../nodes/many-nodes.ts";
@@ -63,24 +62,8 @@ async function readOperation(
     const response = await client.value.get(`/v1/operations/${encodeURIComponent(id)}`);
     if (!response.ok) return response;
     const operation = response.value.json;
-    const confirmation = operation.confirmation ?? (await confirmationFromOlderNode(context, client.value, operation));
+    const { confirmation } = operation;
     return ok({ operation, doing: formatOperationProgress(operation), atMs: context.clock.nowMs(), confirmation });
   });
   return observed.ok ? observed.value : undefined;
-}
-
-/**
- * Works out the confirmation deadline for an older node, which states it only in its message and by its own clock. That
- * clock may differ from this machine's.
- */
-async function confirmationFromOlderNode(
-  context: CctlContext,
-  client: NodeClient,
-  { phase, message = "" }: Operation,
-): Promise<ObservedOperation["confirmation"]> {
-  const waiting = phase === "awaiting-confirmation" ? parseAwaitingConfirmation(message) : undefined;
-  if (waiting === undefined) return undefined;
-  const time = await client.get("/v1/time");
-  const nowMs = time.ok ? Date.parse(time.value.json.now) : context.clock.nowMs();
-  return { leftMs: waiting.untilMs - nowMs, needsNewCa: waiting.needsNewCa };
 }

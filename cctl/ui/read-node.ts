@@ -28,7 +28,6 @@ import {
   buildStorageTabSections,
 } from "./views/sections.ts";
 import { buildVolumeTabSections } from "./views/volumes.ts";
-import { explainMissingRoute } from "../actions/volume-backup.ts";
 
 /** The context of a web UI request that targets one node: the node's client and its cached status. */
 export interface UiNodeRequestContext {
@@ -78,7 +77,7 @@ export async function fetchNodeTabSections(
       );
     case "volumes": {
       const response = await client.get("/v1/volume-backup");
-      if (!response.ok) return explainMissingRoute(client, response.error);
+      if (!response.ok) return response;
       return ok(buildVolumeTabSections(response.value.json, seen.selector, context.clock.nowMs()));
     }
     case "operations":

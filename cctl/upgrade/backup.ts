@@ -25,10 +25,7 @@ export async function prepareUpgradeBackupOptions(
     : recipients;
 }
 
-/**
- * Returns the upgrade options for a node that must not make a backup. `skipBackup` is sent only if the node would make
- * one, because an older node refuses fields that it does not know.
- */
+/** Returns the upgrade options for a node that must not make a backup. */
 export function withoutPreUpgradeBackup(
   options: UpgradeCommandOptions,
   { plan }: PlannedUpgradeNode,

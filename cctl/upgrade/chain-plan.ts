@@ -6,7 +6,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { type Phase, listMembers, runsControlPlane } from "../engine/model.ts";
 import type { UpgradeCluster } from "./cluster.ts";
-import { type UpgradeCommandOptions, type UpgradeNode, architectureOf } from "./model.ts";
+import type { UpgradeCommandOptions, UpgradeNode } from "./model.ts";
 import { isClusteredNode, isControllerNode } from "./plan.ts";
 
 export interface ReleasePhase extends Phase {
@@ -32,7 +32,7 @@ export function planReleasePhases(
 ): Result<readonly ReleasePhase[], AppError> {
   const usable = checkIndexFitsNodes(listed, nodes);
   if (!usable.ok) return usable;
-  const running = nodes.map(({ releases }) => ({ ...releases.running, architecture: architectureOf(releases) }));
+  const running = nodes.map(({ releases }) => ({ ...releases.running, architecture: releases.architecture }));
   const { steps, gap } = planUpgradePath(listed, running);
   if (gap !== undefined)
     return err({
@@ -70,7 +70,7 @@ export function planReleasePhases(
 /** A node does not report its variant or whether it is a development build, so the index must leave no choice. */
 function checkIndexFitsNodes(listed: readonly IndexedRelease[], nodes: readonly UpgradeNode[]): Result<void, AppError> {
   for (const { label, releases } of nodes) {
-    const architecture = architectureOf(releases);
+    const { architecture } = releases;
     const fitting = listed.filter((release) => release.architecture === architecture);
     const kinds = new Set(fitting.map(({ compatible, variant = "stock" }) => `${compatible} (${variant})`));
     if (kinds.size === 0) {

@@ -19,13 +19,7 @@ import { type ReleasePhase, checkMinorConsent, formatHostnames, planReleasePhase
 import { planUpgradeOnEachNode, readUpgradeNode } from "./check.ts";
 import { queryUpgradeCluster } from "./cluster.ts";
 import { executeUpgradePhases } from "./execute.ts";
-import {
-  type PlannedUpgradeNode,
-  type RolloutProgress,
-  type UpgradeCommandOptions,
-  type UpgradeNode,
-  architectureOf,
-} from "./model.ts";
+import type { PlannedUpgradeNode, RolloutProgress, UpgradeCommandOptions, UpgradeNode } from "./model.ts";
 import { formatUpgradeRolloutPlan } from "./output.ts";
 import { type UpgradePhase, planUpgradePhases } from "./phases.ts";
 import { selectPreUpgradeBackupNodes } from "./plan.ts";
@@ -131,7 +125,7 @@ const formatOverview = (phases: readonly ReleasePhase[]): string =>
 const formatStep = ({ title }: ReleasePhase, { text }: CheckedStep): string => `${title}\n${text}`;
 
 const findBundle = ({ release }: ReleasePhase, { releases }: UpgradeNode) =>
-  findStepBundle(release, architectureOf(releases));
+  findStepBundle(release, releases.architecture);
 
 function createBundleSelector(context: CctlContext, phase: ReleasePhase, { locate }: ReleaseDirectory): BundleSelector {
   const files = new Map<string, ReturnType<BundleSelector>>();

@@ -7,14 +7,7 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { explainTooOld } from "../client/too-old.ts";
-import {
-  type CheckedUpgradeNode,
-  type UpgradeNode,
-  TRIAL_BOOT_ROUTES,
-  type UpgradeCommandOptions,
-  architectureOf,
-} from "./model.ts";
+import { type CheckedUpgradeNode, type UpgradeNode, TRIAL_BOOT_ROUTES, type UpgradeCommandOptions } from "./model.ts";
 import type { BundleSelector } from "./select-bundle.ts";
 import { uploadUpgradeBundle } from "./upload.ts";
 import {
@@ -39,12 +32,7 @@ export async function readUpgradeNode(client: NodeClient): Promise<Result<Upgrad
 
 export async function fetchUpgradeStatus(client: NodeClient): Promise<Result<UpgradeAnswer, AppError>> {
   const response = await client.get("/v1/upgrade");
-  if (response.ok) return ok(response.value.json);
-  return explainTooOld(
-    response.error,
-    `${client.label} runs a release that does not support upgrades`,
-    "renew the node once from the new release's ISO, which keeps its claim, state and data; see docs/guides/renew-the-os.md",
-  );
+  return response.ok ? ok(response.value.json) : response;
 }
 
 export async function fetchUpgradePlan(
@@ -53,13 +41,6 @@ export async function fetchUpgradePlan(
   body: BodyOf<UpgradeStep>,
 ): Promise<Result<UpgradePlan, AppError>> {
   const response = await client.post(`${route}?dryRun=true`, body);
-  if (!response.ok && route === TRIAL_BOOT_ROUTES.kernelArgs) {
-    return explainTooOld(
-      response.error,
-      `${client.label} runs a release that cannot change its kernel arguments`,
-      "upgrade the node first",
-    );
-  }
   if (!response.ok) return response;
   const { plan } = response.value.json;
   return plan === undefined ? fail("protocol", `the response from ${client.label} contains no upgrade plan`) : ok(plan);
@@ -88,7 +69,7 @@ export async function waitForRunningUpgrade(
 
 /** The images of one release have a different digest for each architecture. */
 const runsTargetOf = (status: UpgradeAnswer, other: UpgradeAnswer): boolean =>
-  architectureOf(status) === architectureOf(other)
+  status.architecture === other.architecture
     ? status.running.digest === other.target?.digest
     : status.running.version === other.target?.version;
 

@@ -92,12 +92,6 @@ test("fails if the operation succeeded but the node runs a different release", a
   expect(result.status).toBe(1);
 });
 
-test("sends nothing to a release without upgrade support, and explains how to renew it", async () => {
-  const result = await runUpgrade({ "/v1/upgrade": [{ status: 404, body: { error: "there is no such route" } }] });
-  expect(result.err).toContain("runs a release that does not support upgrades\n  hint: renew the node");
-  expect([result.status, paths("POST")]).toEqual([1, []]);
-});
-
 test.each([
   ["once is offered again, because the node's own slot may be the cause", 1, 0],
   ["twice is refused", 2, 1],

@@ -33,9 +33,6 @@ export interface UpgradeNode extends LiveNode {
   readonly releases: UpgradeAnswer;
 }
 
-/** Releases that do not report their architecture exist only for amd64. */
-export const architectureOf = (status: UpgradeAnswer): string => status.architecture ?? "amd64";
-
 /** A node that has accepted the release in a dry run. */
 export interface CheckedUpgradeNode extends UpgradeNode {
   /** Absent if the node already runs the release. */

@@ -3,7 +3,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ARCHITECTURE_NAMES } from "../../lib/core/architecture.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { type UpgradeNode, architectureOf } from "./model.ts";
+import type { UpgradeNode } from "./model.ts";
 import { type UpgradeBundleFile, readUpgradeBundleFile } from "./upload.ts";
 
 export type UpgradeBundleSource = { readonly url: string } | UpgradeBundleFile;
@@ -27,18 +27,18 @@ export async function openBundleSelector(
   context: CctlContext,
   given: string,
 ): Promise<Result<BundleSelector, AppError>> {
-  if (isUrl(given)) return ok(async (node) => ok({ url: renameBundleFor(given, architectureOf(node.releases)) }));
+  if (isUrl(given)) return ok(async (node) => ok({ url: renameBundleFor(given, node.releases.architecture) }));
   const givenFile = await readUpgradeBundleFile(context, given);
   if (!givenFile.ok) return givenFile;
   const files = new Map<string, Result<UpgradeBundleFile, AppError>>([[given, givenFile]]);
   return ok(async (node) => {
-    const path = renameBundleFor(given, architectureOf(node.releases));
+    const path = renameBundleFor(given, node.releases.architecture);
     const file = files.get(path) ?? (await readUpgradeBundleFile(context, path));
     files.set(path, file);
     if (file.ok || file.error.cause?.code !== "ENOENT") return file;
     return fail(
       "architecture",
-      `${node.client.label} is an ${architectureOf(node.releases)} node, but ${path} was not found`,
+      `${node.client.label} is an ${node.releases.architecture} node, but ${path} was not found`,
       {
         hint: `put that bundle in the same directory as ${given}`,
       },

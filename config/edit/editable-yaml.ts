@@ -33,7 +33,7 @@ export const parseEditableYaml = (text: string): YamlDocument => parseYamlWithMe
  * Parses a document and writes out its merge keys and aliases. Returns undefined if it has no merge key, or cannot be
  * decoded within the limits on aliases.
  */
-export function parseYamlWithMergedKeys(text: string): YamlDocument | undefined {
+function parseYamlWithMergedKeys(text: string): YamlDocument | undefined {
   if (!text.includes("<<")) return undefined;
   const { problems } = decodeYamlDocument(text, Object.keys(documentSchema.shape));
   if (problems.some(({ code }) => code !== "foreign-keys")) return undefined;

@@ -50,7 +50,6 @@ const keyOf = (key: unknown): unknown => (isScalar(key) ? key.value : key);
 function removeVersion(root: YAMLMap | undefined): boolean {
   const block: unknown = root?.get("kubernetes", true);
   const hadVersion = isMap(block) && block.delete("version");
-  // An older node refuses even an empty block.
   if (!isMap(block) || block.items.length === 0) root?.delete("kubernetes");
   return hadVersion;
 }

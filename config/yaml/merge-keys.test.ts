@@ -9,7 +9,7 @@ import { redactRawDocument } from "../secrets/redact.ts";
 import { extractClusterWideBlocks } from "../edit/with-blocks.ts";
 import { withDocumentField } from "../edit/with-field.ts";
 import { withoutJoinBlock } from "../edit/without-join.ts";
-import { withoutMergeKeys } from "../edit/without-merge-keys.ts";
+import { parseEditableYaml } from "../edit/editable-yaml.ts";
 
 const options = { nowMs: 0 };
 const read = (text: string) => parseDocument(text, options);
@@ -37,7 +37,7 @@ describe("a document", () => {
         );
         const expected: unknown = parse(text, { merge: true, maxAliasCount: -1 });
         expect(read(text).raw).toEqual(expected);
-        expect(parse(textOf(withoutMergeKeys(text)))).toEqual(expected);
+        expect(parse(String(parseEditableYaml(text)))).toEqual(expected);
       }),
     );
   });
@@ -45,7 +45,7 @@ describe("a document", () => {
   test("may merge at the top level, and with the tag that yq writes", () => {
     const text = "!!merge <<: { role: single }\n";
     expect(read(text).document?.role).toBe("single");
-    expect(textOf(withoutMergeKeys(text))).toBe("role: single\n");
+    expect(String(parseEditableYaml(text))).toBe("role: single\n");
   });
 
   test("reports a mistake where it is written, and none in an overridden value", () => {
@@ -92,7 +92,7 @@ describe("writing out merge keys", () => {
       "    a, b",
     ];
     const text = withValues([...base, "k: { <<: *m, bare, list: [] }"]);
-    const written = textOf(withoutMergeKeys(text));
+    const written = String(parseEditableYaml(text));
     expect(written).toContain("# octal");
     expect(written).not.toContain("<<");
     for (const each of [text, written])
@@ -108,20 +108,9 @@ describe("writing out merge keys", () => {
       });
   });
 
-  test("leaves a document alone if << is only in its text or outside corium", () => {
-    for (const text of [withValues(["run:   cat <<EOF"]), "x-a: &a {<<: *a}\ncorium: {role:   single}\n"])
-      expect(textOf(withoutMergeKeys(text))).toBe(text);
-  });
-
   test("does not expand a document that exceeds the limits", () => {
     const text = "node: &a { <<: *a }\n";
     expect(withoutJoinBlock(text)).toBe(text);
-  });
-
-  test("refuses a result that a node could not read", () => {
-    const large = withValues([`m: &m { a: ${"x".repeat(100_000)} }`, ...repeat(11, (n) => `k${n}: { <<: *m }`)]);
-    expect(withoutMergeKeys(large)).toMatchObject({ error: { message: expect.stringContaining("1 MiB") } });
-    expect(withoutMergeKeys("corium: { <<: &a { role: single } }\nx-b: *a\n")).toMatchObject({ ok: false });
   });
 
   test("lets an edit see and remove merged fields", () => {

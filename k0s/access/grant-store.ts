@@ -79,7 +79,7 @@ async function createKubeconfig(
     "current-context": "Default",
     users: [{ name, user }],
   };
-  return ok(new Secret("kubeconfig", withSiteNames(stringify(config), clusterName, { usesAliases: true })));
+  return ok(new Secret("kubeconfig", withSiteNames(stringify(config), clusterName)));
 }
 
 async function deleteBindings(host: Host, grants: readonly GrantRecord[]): Promise<Result<void, AppError>> {

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { parse, parseDocument } from "yaml";
+import { parse, stringify } from "yaml";
 import { pathWithKubernetesTools, testNeeding } from "../../test/runner/needs.ts";
 import { withSiteNames } from "./render.ts";
 
@@ -36,16 +36,12 @@ test("Default has k0s's cluster and user, and the current context has copies of 
   });
 });
 
-test("an older cctl that changes only the first cluster of a node's response changes both", () => {
-  const document = parseDocument(withSiteNames(fromK0s("a"), "shop", { usesAliases: true }));
-  document.setIn(["clusters", 0, "cluster", "server"], "https://tunnel.invalid");
-  expect(parse(String(document)).clusters[1].cluster.server).toBe("https://tunnel.invalid");
-});
-
-test("cctl writes out the aliases of a node's response", () => {
-  const response = withSiteNames(fromK0s("a"), "shop", { usesAliases: true });
-  expect(withSiteNames(response, "shop")).toBe(withSiteNames(fromK0s("a"), "shop"));
-  expect(withSiteNames(response, "shop")).not.toContain("*");
+test("cctl writes out the aliases in the response of a 0.2.2 node", () => {
+  const named = withSiteNames(fromK0s("a"), "shop");
+  const config = parse(named);
+  config.clusters[1].cluster = config.clusters[0].cluster;
+  expect(stringify(config)).toContain("*");
+  expect(withSiteNames(stringify(config), "shop")).toBe(named);
 });
 
 testNeeding(["kubectl"], "kubectl merges two clusters of one name, and still knows Default, local and user", () => {
@@ -57,8 +53,7 @@ testNeeding(["kubectl"], "kubectl merges two clusters of one name, and still kno
   const loginOf = (files: string, context: string): string =>
     config(files, "view", "--minify", "--raw", "--context", context, "-o", "jsonpath={..server} {..token}");
   try {
-    for (const site of ["a", "b"])
-      writeFileSync(`${cwd}/${site}`, withSiteNames(fromK0s(site), "shop", { usesAliases: site === "b" }));
+    for (const site of ["a", "b"]) writeFileSync(`${cwd}/${site}`, withSiteNames(fromK0s(site), "shop"));
     for (const site of ["a", "b"]) {
       expect(loginOf("a:b", config(site, "current-context"))).toBe(`https://${site}.invalid key-${site}`);
       expect(loginOf(site, "Default")).toBe(`https://${site}.invalid key-${site}`);

@@ -29,16 +29,13 @@ function parseKubeconfig(text: string): Kubeconfig | undefined {
 
 /**
  * Adds a cluster, a user and a current context such as `shop-3f2a9c1e`, and keeps k0s's entries for scripts that name
- * them. It accepts what any release has issued, so cctl can do this for an older node without asking for its release.
- *
- * A node passes `usesAliases`, because an older cctl points only the first cluster through a tunnel, and a YAML alias
- * makes the second one follow. cctl writes the entries out, because some Kubernetes clients do not read aliases.
+ * them. It also accepts a kubeconfig that has them already, and writes out its YAML aliases, which some clients do not read.
  */
-export function withSiteNames(kubeconfig: string, clusterName: string, { usesAliases = false } = {}): string {
+export function withSiteNames(kubeconfig: string, clusterName: string): string {
   const config = parseKubeconfig(kubeconfig);
   if (config === undefined) return kubeconfig;
   const named = config.clusters.length === 1 && config.users.length === 1 ? addEntries(config, clusterName) : config;
-  return stringify(named, { lineWidth: 0, aliasDuplicateObjects: usesAliases });
+  return stringify(named, { lineWidth: 0, aliasDuplicateObjects: false });
 }
 
 function addEntries(config: Kubeconfig, clusterName: string): object {

@@ -35,14 +35,6 @@ export function replaceJoinTokenServer(token: Secret, choose: (original: URL) =>
 const MAX_REVOCATIONS_IN_TOKEN = 1_000;
 
 /**
- * An older release ignores unknown settings, but refuses to join if its kubelet directory is not the token's. It prints
- * this text after "the join token is for a cluster that uses", and again in its hint, between "set
- * cluster.kubeletDirectory to" and "and apply the document again". The text must therefore overrule that hint.
- */
-const OLDER_RELEASE_REFUSAL =
-  "encrypted Secrets, which this release cannot read. No setting helps: boot from a current image";
-
-/**
  * Records in a token what a joining node must know and Kubernetes has no object for. k0s ignores it. `revoked` is
  * ordered oldest first.
  */
@@ -53,21 +45,17 @@ export function addClusterSettingsToToken(
     inherited,
     revoked,
     restoredAtMs,
-    needsSecretKey,
   }: {
     readonly kubeletDirectory: KubeletDirectory;
     readonly inherited: InheritedSettings;
     readonly revoked: readonly CertificateId[];
     readonly restoredAtMs?: number | undefined;
-    /** True for a controller's token in a cluster that may hold encrypted Secrets. */
-    readonly needsSecretKey?: boolean;
   },
 ): Result<Secret, AppError> {
   const newest = revoked.slice(-MAX_REVOCATIONS_IN_TOKEN).map(({ issuer, serial }) => ({ issuer, serial }));
   const extension = {
     inherited,
     ...(kubeletDirectory !== K0S_KUBELET_DIRECTORY && { kubeletDirectory }),
-    ...(needsSecretKey === true && { kubeletDirectory: OLDER_RELEASE_REFUSAL, realKubeletDirectory: kubeletDirectory }),
     ...(newest.length > 0 && { revoked: newest }),
     ...(restoredAtMs !== undefined && { restoredAtMs }),
   };

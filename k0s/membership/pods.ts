@@ -36,8 +36,6 @@ export interface NodePod {
   readonly isLeaving: boolean;
   /** The failure reason of a pod in the phase `Failed`. The kubelet never starts such a pod again. */
   readonly failure?: string;
-  /** The time when a kubelet first accepted the pod. A reboot does not change it. */
-  readonly acceptedAtMs?: number;
   /** The time since which the pod's `Ready` condition has not been true. Absent while the pod is ready. */
   readonly notReadySinceMs?: number;
   /** The volume claims that the pod uses, as `NAMESPACE/NAME`. */
@@ -86,7 +84,6 @@ const podObject = z.object({
     .object({
       phase: z.string().optional(),
       reason: z.string().optional(),
-      startTime: time,
       conditions: z.array(z.object({ type: z.string(), status: z.string(), lastTransitionTime: time })).default([]),
       initContainerStatuses: z.array(containerStatus).default([]),
       containerStatuses: z.array(containerStatus).default([]),
@@ -127,7 +124,6 @@ function toPod({ metadata, spec, status }: z.infer<typeof podObject>): NodePod {
     ...(spec?.hostNetwork === true && { isOnHostNetwork: true }),
     isLeaving: typeof metadata.deletionTimestamp === "string" || EVICTED.has(status.reason ?? ""),
     ...(status.phase === "Failed" && { failure: status.reason ?? "Failed" }),
-    ...(status.startTime && { acceptedAtMs: Date.parse(status.startTime) }),
     ...(ready?.status !== "True" &&
       ready?.lastTransitionTime && { notReadySinceMs: Date.parse(ready.lastTransitionTime) }),
     claims: listPodClaims({ metadata, spec }),

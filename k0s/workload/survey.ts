@@ -32,6 +32,8 @@ export interface SurveyFinding extends Pick<Shortage, "verdict" | "cause"> {
   readonly workload: UnreadyWorkload;
   /** If Corium has stopped the workload, the command that continues and starts it. */
   readonly resumeCommand?: string;
+  /** True if the workload should exist, and does not. */
+  readonly isMissing?: true;
 }
 
 export interface Survey {
@@ -188,7 +190,8 @@ export function createWorkloadSurvey(host: Host): (settings: SurveySettings) => 
     versions = new Map(listed.value.flatMap((each) => (each.origin === undefined ? [] : [[each.id, versionOf(each)]])));
     const findings = watched.value.flatMap((workload) => {
       const { id, kind, status } = workload;
-      if (status === undefined) return toFinding(workload, { message: `${kind} not found`, verdict: "fault" });
+      if (status === undefined)
+        return { ...toFinding(workload, { message: `${kind} not found`, verdict: "fault" }), isMissing: true as const };
       if (status.stoppedFor !== undefined) {
         const { holder, command } = status.stoppedFor;
         const message = `stopped for an unfinished change: ${holder}`;

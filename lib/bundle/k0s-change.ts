@@ -16,7 +16,6 @@ export interface K0sChange {
 /** How far the operator lets Kubernetes move. Only a restore accepts `any`. */
 export type K0sConsent = "next-minor" | "any";
 
-/** The consent is a header, because an older node ignores a header but refuses an unknown field. */
 export const K0S_CONSENT_HEADER = "Corium-Kubernetes";
 
 export const parseK0sConsent = (header: string | undefined): K0sConsent | undefined =>

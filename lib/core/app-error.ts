@@ -53,6 +53,9 @@ export function flattenError({ hint, ...error }: AppError): AppError & { readonl
   return { code: error.code, message, details, ...(hint !== undefined && { hint }), ...(refusal && { refusal }) };
 }
 
+export const findRootCause = (error: AppError): AppError =>
+  error.cause === undefined ? error : findRootCause(error.cause);
+
 /** Returns the body of the API response that led to an error, if there was one. */
 export const findRefusal = ({ refusal, cause }: AppError): string | undefined =>
   refusal ?? (cause && findRefusal(cause));

@@ -29,8 +29,6 @@ export type ClientErrorCode =
   | "not-valid"
   | "nothing-failed"
   | "nothing-waits"
-  | "old-iso"
-  | "old-node"
   | "other-machine"
   | "other-role"
   | "overtaken"

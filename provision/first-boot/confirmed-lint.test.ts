@@ -1,14 +1,15 @@
 import { expect, test } from "bun:test";
 import type { StableSignature } from "../../lib/core/disk.ts";
 import type { StepIntent } from "../../state/model.ts";
-import { type ConfirmedDisksInput, type PlannedDisk, lintConfirmedDisks } from "./confirmed-lint.ts";
+import { type ConfirmedDisksInput, lintConfirmedDisks } from "./confirmed-lint.ts";
+import type { FirstBootDisk } from "../../api/first-boot.ts";
 
 const identity = { wwn: "0x5", serial: "A", sizeBytes: 1 };
 const table = { type: "gpt", uuid: "11111111-0000-4000-8000-000000000000" };
 const old = { type: "ext4", uuid: "22222222-0000-4000-8000-000000000000" };
 const fresh = { type: "ext4", uuid: "33333333-0000-4000-8000-000000000000" };
 
-const disk = (signatures: readonly StableSignature[], effect: PlannedDisk["effect"] = "erased"): PlannedDisk => ({
+const disk = (signatures: readonly StableSignature[], effect: FirstBootDisk["effect"] = "erased"): FirstBootDisk => ({
   device: "/dev/sdb",
   description: "",
   sizeBytes: 1,
@@ -25,7 +26,7 @@ const started = (kind: string, more: object = {}): StepIntent => ({
   openedAtMs: 1,
 });
 const wiped = { ...started("disk:wipe"), closedAtMs: 2 };
-const isAccepted = (confirmed: PlannedDisk, found: PlannedDisk, more: Partial<ConfirmedDisksInput> = {}): boolean =>
+const isAccepted = (confirmed: FirstBootDisk, found: FirstBootDisk, more: Partial<ConfirmedDisksInput> = {}): boolean =>
   lintConfirmedDisks([found], { confirmed: [confirmed], intents: [], owned: [], hasWipeOwnConsent: false, ...more })
     .length === 0;
 

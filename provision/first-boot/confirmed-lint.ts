@@ -8,10 +8,7 @@ import { toMdadmUuid } from "../../raid/argv.ts";
 import type { StepIntent } from "../../state/model.ts";
 import { getChosenUuid } from "../storage/ownership.ts";
 
-/** A disk in a plan of this release, which always fills in the fields that older nodes omit. */
-export type PlannedDisk = FirstBootDisk & { readonly field: string; readonly snapshot: DiskSnapshot };
-
-export type ConfirmedDisk = Pick<PlannedDisk, "field" | "snapshot" | "effect" | "content"> & {
+export type ConfirmedDisk = Pick<FirstBootDisk, "field" | "snapshot" | "effect" | "content"> & {
   readonly needsWipeOwn?: true | undefined;
 };
 
@@ -22,7 +19,7 @@ export interface ConfirmedDisksInput {
   readonly hasWipeOwnConsent: boolean;
 }
 
-export function lintConfirmedDisks(planned: readonly PlannedDisk[], input: ConfirmedDisksInput): Finding[] {
+export function lintConfirmedDisks(planned: readonly FirstBootDisk[], input: ConfirmedDisksInput): Finding[] {
   return planned.flatMap((disk) => {
     const candidates = input.confirmed.filter(({ field }) => listOf(field) === listOf(disk.field));
     // The plan asked the operator to connect or clear a disk here. A retry may use it, as long as that erases nothing.
@@ -59,7 +56,7 @@ const listOf = (field: string): string => field.replace(/\[\d+\]$/, "");
 
 /** Returns true if the node has written to the disk, and all that is on it is either its work or left from `before`. */
 function isOwnWork(
-  { snapshot: { identity, signatures }, effect }: PlannedDisk,
+  { snapshot: { identity, signatures }, effect }: FirstBootDisk,
   before: DiskSnapshot["signatures"],
   { intents, owned }: ConfirmedDisksInput,
 ): boolean {
@@ -90,7 +87,7 @@ const describeState = ({ snapshot, content }: ConfirmedDisk): string =>
   `${describeDiskIdentity(snapshot.identity)}: ${content === "" ? "blank" : `contains ${content}`}`;
 
 const difference = (
-  found: PlannedDisk,
+  found: FirstBootDisk,
   expected: ConfirmedDisk | undefined,
   problem: string,
   hint = "check whether you still need the data on this disk",

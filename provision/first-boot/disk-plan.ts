@@ -11,7 +11,6 @@ import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { systemMappingName } from "../../luks/system/model.ts";
 import { type DiskInstallState, getDiskInstallState } from "../install/ownership.ts";
-import type { PlannedDisk } from "./confirmed-lint.ts";
 import type { BootstrapPlan } from "./plan.ts";
 
 export interface InstallTarget {
@@ -55,7 +54,7 @@ export function predictInventoryAfterInstall(
   };
 }
 
-export const listSystemDisks = (targets: readonly InstallTarget[], findings: readonly Finding[]): PlannedDisk[] =>
+export const listSystemDisks = (targets: readonly InstallTarget[], findings: readonly Finding[]): FirstBootDisk[] =>
   targets.map(({ field, disk }) =>
     toPlannedDisk(disk, field, field === "install.disk" ? "system" : "system mirror", {
       refusals: findRefusals(field, findings),
@@ -66,7 +65,7 @@ export const listSystemDisks = (targets: readonly InstallTarget[], findings: rea
 export function listDataDisks(
   document: Document,
   { claims, findings, storageSteps }: Pick<BootstrapPlan, "claims" | "findings" | "storageSteps">,
-): PlannedDisk[] {
+): FirstBootDisk[] {
   // An array that is kept may still get a new volume or filesystem.
   const destroyed = storageSteps.flatMap((step) => step.destroys ?? []);
   return claims.map(({ disk, field, isOurs }) =>
@@ -97,7 +96,7 @@ function toPlannedDisk(
   field: string,
   use: string,
   { refusals, isReused }: { readonly refusals: readonly Finding[]; readonly isReused: boolean },
-): PlannedDisk {
+): FirstBootDisk {
   const { model, serial } = disk.identity;
   const isRefused = refusals.length > 0;
   const overwritten = diskHoldsData(disk) || disk.users.length > 0 ? "erased" : "blank";

@@ -1,4 +1,4 @@
-import { asChecks } from "../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { parseManifestObjects } from "../../k0s/objects/batch.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -57,7 +57,7 @@ test("makes k0s retry a manifest once its missing kind exists", async () => {
   expect(told).toEqual([
     expect.stringContaining("error: k0s failed to apply objects in manifest stack site: Widget/shop/w"),
   ]);
-  expect(asChecks(watcher.healthProblems())).toEqual([
+  expect(asChecksWithFixes(watcher.healthProblems())).toEqual([
     { name: "manifests site", message: told[0]?.replace("error: ", "") ?? "" },
   ]);
   // There is no further attempt while nothing changes.
@@ -68,7 +68,7 @@ test("makes k0s retry a manifest once its missing kind exists", async () => {
   const later = await runWatch(node, [[3 * MINUTE, () => undefined]]);
   expect([...node.stacks.there.keys()]).toEqual(["Widget/shop/w"]);
   expect(later.told).toEqual([expect.stringContaining("info: k0s has now applied manifest stack site")]);
-  expect(asChecks(later.watcher.healthProblems())).toEqual([]);
+  expect(asChecksWithFixes(later.watcher.healthProblems())).toEqual([]);
   expect(node.host.text(`${STACK_DIRECTORY}/a.yaml`)).toBe(POOL);
 });
 
@@ -147,9 +147,11 @@ test("asks systemd only once while the k0s process exists and nothing is rejecte
 test("clears the problem of a stack that has been handed over", async () => {
   const node = controller(POOL);
   node.stacks.unknownKinds.add(WIDGET);
-  expect(asChecks((await runWatch(node, [[5 * MINUTE, () => undefined]])).watcher.healthProblems())).toHaveLength(1);
+  expect(
+    asChecksWithFixes((await runWatch(node, [[5 * MINUTE, () => undefined]])).watcher.healthProblems()),
+  ).toHaveLength(1);
   const later = await runWatch(node, [[5 * MINUTE, () => undefined]], createInMemoryState(), []);
-  expect(asChecks(later.watcher.healthProblems())).toEqual([]);
+  expect(asChecksWithFixes(later.watcher.healthProblems())).toEqual([]);
 });
 
 test("does not report a manifest that k0s applies on one of its own retries", async () => {
@@ -159,7 +161,7 @@ test("does not report a manifest that k0s applies on one of its own retries", as
     [MINUTE / 2, () => node.stacks.refused.clear()],
     [10 * MINUTE, () => undefined],
   ]);
-  expect([told, asChecks(watcher.healthProblems())]).toEqual([[], []]);
+  expect([told, asChecksWithFixes(watcher.healthProblems())]).toEqual([[], []]);
 });
 
 test("keeps the directory of a rolled-back stack until its objects are gone, so that k0s deletes them", async () => {

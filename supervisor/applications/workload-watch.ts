@@ -52,7 +52,7 @@ const CODES: Readonly<Record<WorkloadOrigin, CheckCode>> = {
   label: "labeled-workload-down",
 };
 
-function toReading({ workload, verdict, cause, resumeCommand }: SurveyFinding): CheckReading {
+function toReading({ workload, verdict, cause, resumeCommand, isMissing }: SurveyFinding): CheckReading {
   const { name, kind, origin, message } = workload;
   if (resumeCommand !== undefined) {
     const fix = `unless the change is still running, continue it with \`${resumeCommand}\`; to give it up, remove the annotation ${STOP_ANNOTATION} and start the workload with kubectl`;
@@ -60,7 +60,7 @@ function toReading({ workload, verdict, cause, resumeCommand }: SurveyFinding): 
   }
   const [namespace, object] = name.split("/");
   const target = `-n ${namespace} ${kind.toLowerCase()}/${object}`;
-  const fix = message.endsWith("not found")
+  const fix = isMissing
     ? "restart k0s to create it again (`cctl restart NODE k0scontroller`); for an add-on, apply a change to its values"
     : cause?.kind === "crash"
       ? `see why it exits with \`kubectl logs ${target} --all-containers --previous\``

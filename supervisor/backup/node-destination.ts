@@ -118,10 +118,7 @@ async function requestReceiver(
     return fail("not-a-sender", "the receiver does not accept backups from this node", { hint });
   }
   const reason = errorBodySchema.safeParse(parseJson(body)).data?.error.slice(0, 500) ?? "no reason given";
-  // The receiver's message already states its size limit. This release never creates a backup that a receiver of the
-  // same release would reject as too large.
-  const hint = "the receiver runs an older release with a lower limit; upgrade it";
-  return fail("backup-node", `the receiver responded with HTTP ${status}: ${reason}`, status === 413 ? { hint } : {});
+  return fail("backup-node", `the receiver responded with HTTP ${status}: ${reason}`);
 }
 
 /** Replaces the hint of a connection error, because the default hints are written for cctl users. */

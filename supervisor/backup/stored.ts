@@ -49,7 +49,7 @@ export async function listDestination(destination: BackupDestination): Promise<B
   return { backups, problems: [] };
 }
 
-/** An older cctl fetches the first backup of the list, so the node's own cluster comes first. */
+/** The backups of the node's own cluster come first. */
 export async function listStoredBackups(ports: BackupDependencies, document: Document): Promise<BackupsAnswer> {
   const others = hasBackupStore(document) ? await listReceivedBackupDirectories(ports, document) : [];
   const all = await Promise.all([...(await selectDestinations(ports, document)), ...others].map(listDestination));

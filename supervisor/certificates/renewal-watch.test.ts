@@ -1,4 +1,4 @@
-import { asChecks } from "../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../test/support/health-checks.ts";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { KUBELET_DIRECTORIES } from "../../config/kubernetes/kubelet-directory.ts";
 import type { ConfigReason } from "../../api/wire.ts";
@@ -76,7 +76,7 @@ async function createController({ fields = "", lifetimeMs = YEAR_MS } = {}) {
   };
   const pollWithDaysLeft = (days: number): Promise<number> =>
     pollAfter(START_MS + YEAR_MS - days * DAY_MS - host.clock.nowMs());
-  const problem = (): string => asChecks(watcher.healthProblems())[0]?.message ?? "";
+  const problem = (): string => asChecksWithFixes(watcher.healthProblems())[0]?.message ?? "";
   return { host, k0s, state, ports, reasons, restarts, issue, pollAfter, pollWithDaysLeft, problem };
 }
 

@@ -40,7 +40,8 @@ test("warns at 80% of the quota, is unhealthy under the alarm, and reports each 
       name: "datastore alarm",
       ok: false,
       message:
-        "etcd has reached its quota and refuses all writes (alarm NOSPACE); this member has 100 MiB of 100 MiB (100%), 10 MiB in use; run `cctl cluster defrag n1 n2`",
+        "etcd has reached its quota and refuses all writes (alarm NOSPACE); this member has 100 MiB of 100 MiB (100%), 10 MiB in use",
+      fix: "run `cctl cluster defrag n1 n2`",
     }),
   );
   expect(formatPrometheusMetrics(node).match(/^corium_datastore.*/gm)).toEqual([

@@ -9,6 +9,7 @@ import { createSimAuthority, issueSimCertificate } from "../../test/qemu/k0s-sim
 import { redateCertificate } from "../../test/support/redate-certificate.ts";
 import { markBootstrapped, createStatusTestHost, createTestStatusService } from "../../test/support/status-fixture.ts";
 import { createEtcdWatcher } from "./etcd-watch.ts";
+import { describeFailedChecks } from "../status/health.ts";
 
 const member = (number: number) => ({ name: `n${number}`, peerURLs: [`https://192.0.2.${number}:2380`] });
 
@@ -73,7 +74,7 @@ test("a lost member and the quorum margin show in status, events and metrics unt
   const message =
     "n3 (192.0.2.3) has not responded since 2026-01-01T00:00:10.000Z; 2 of 3 members up, one more failure loses quorum; start it, or if it is permanently lost, replace it (`cctl cluster replace`); with a cluster file, run `cctl cluster apply -f FILE --replace n3` or `--remove n3` instead";
   expect(node.health.verdict).toBe("degraded");
-  expect(node.health.checks).toContainEqual(expect.objectContaining({ name: "etcd member n3", ok: false, message }));
+  expect(describeFailedChecks(node.health.checks)).toEqual([`etcd member n3: ${message}`]);
   expect(formatPrometheusMetrics(node)).toContain(
     'corium_etcd_member_up{member="n2"} 1\ncorium_etcd_member_up{member="n3"} 0\n',
   );

@@ -1,4 +1,4 @@
-import { asChecks } from "../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../test/support/health-checks.ts";
 import { describe, expect, test } from "bun:test";
 import { stringify } from "yaml";
 import { queryClusterMembership, queryNodeReadiness } from "../../k0s/membership/query.ts";
@@ -133,7 +133,7 @@ async function runWatch(
   let round = 0;
   cluster.says = plan[0] ?? 200;
   const sleep = async (ms: number): Promise<void> => {
-    told.push(asChecks(watcher.healthProblems())[0]?.message);
+    told.push(asChecksWithFixes(watcher.healthProblems())[0]?.message);
     await host.clock.sleep(ms);
     round += 1;
     cluster.says = plan[round] ?? 200;

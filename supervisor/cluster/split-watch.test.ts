@@ -1,5 +1,5 @@
 import { evaluateVerdict } from "../../api/checks/report.ts";
-import { asChecks } from "../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { K0S_JOIN_TOKEN_PATH } from "../../k0s/paths.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -35,7 +35,7 @@ test.each([
   await watch.round();
   const message = `this controller and the one at ${address.replaceAll(/[[\]]/g, "")} run separate clusters, created at 2026-03-01T10:00:00Z and 2026-01-01T10:00:00Z; the usual cause is a power loss during a join; this node has the newer cluster: save what you need from it, reset the node with \`cctl reset NODE --destroy-cluster\`, and join it again`;
   expect(events()).toEqual([`error: ${message}`]);
-  expect(asChecks(watch.healthProblems())).toEqual([{ name: "split cluster", message }]);
+  expect(asChecksWithFixes(watch.healthProblems())).toEqual([{ name: "split cluster", message }]);
   expect(evaluateVerdict(watch.healthProblems())).toBe("unhealthy");
 });
 
@@ -43,19 +43,19 @@ test("the original cluster's controller is told not to reset itself, until the o
   const clusters: Record<string, FakeCluster | undefined> = { own: ORIGINAL_CLUSTER, "192.0.2.9": NEWER_CLUSTER };
   const { watch } = controller(clusters);
   await watch.round();
-  expect(asChecks(watch.healthProblems())[0]?.message).toContain(
+  expect(asChecksWithFixes(watch.healthProblems())[0]?.message).toContain(
     "this node has the original cluster, so do not reset it",
   );
   clusters["own"] = undefined;
   await watch.round();
-  expect(asChecks(watch.healthProblems())).toHaveLength(1);
+  expect(asChecksWithFixes(watch.healthProblems())).toHaveLength(1);
   Object.assign(clusters, { own: ORIGINAL_CLUSTER, "192.0.2.9": ORIGINAL_CLUSTER });
   await watch.round();
-  expect(asChecks(watch.healthProblems())).toEqual([]);
+  expect(asChecksWithFixes(watch.healthProblems())).toEqual([]);
 });
 
 test("controllers that are in the same cluster or do not respond are not reported", async () => {
   const { watch, events } = controller({ own: ORIGINAL_CLUSTER, "192.0.2.9": ORIGINAL_CLUSTER });
   await watch.round();
-  expect([events(), asChecks(watch.healthProblems())]).toEqual([[], []]);
+  expect([events(), asChecksWithFixes(watch.healthProblems())]).toEqual([[], []]);
 });

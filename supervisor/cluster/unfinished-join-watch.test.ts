@@ -1,4 +1,4 @@
-import { asChecks } from "../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { readControlPlaneMembers } from "../../k0s/cluster/query.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -56,13 +56,13 @@ test("reports an interrupted join in an event and the status, and removes it on 
   expect(events.map(({ kind, severity }) => `${severity} ${kind}`)).toEqual(["error half-member"]);
   expect(events[0]?.message).toContain("192.0.2.3");
   expect(events[0]?.message).toContain("cctl remove-unfinished-member");
-  expect(asChecks(halves.healthProblems())).toEqual([{ name: "etcd", message: events[0]?.message ?? "" }]);
+  expect(asChecksWithFixes(halves.healthProblems())).toEqual([{ name: "etcd", message: events[0]?.message ?? "" }]);
 
   // A restarted daemon does not report it again.
   expect((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).state.events.last()).toEqual([]);
   expect(await halves.free()).toEqual({ ok: true, value: ["192.0.2.3"] });
   expect(etcd.left).toEqual([` ${JOINING_PEER_URL}`]);
-  expect(asChecks(halves.healthProblems())).toEqual([]);
+  expect(asChecksWithFixes(halves.healthProblems())).toEqual([]);
 });
 
 test("neither reports nor removes a controller that joins normally", async () => {
@@ -110,9 +110,13 @@ test("k0s is started only while etcd's peer port lists a member without a name",
   await runWatch(etcd, [[10 * MINUTE, () => undefined]]);
   expect(runs()).toBe(0);
   etcd.members.set("", JOINING_PEER_URL);
-  expect(asChecks((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).halves.healthProblems())).toHaveLength(1);
+  expect(
+    asChecksWithFixes((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).halves.healthProblems()),
+  ).toHaveLength(1);
   etcd.members.delete("");
-  expect(asChecks((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).halves.healthProblems())).toEqual([]);
+  expect(asChecksWithFixes((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).halves.healthProblems())).toEqual(
+    [],
+  );
 });
 
 test("a normal join that one poll happened to see does not fail the check before the next poll", async () => {
@@ -128,5 +132,5 @@ test("a normal join that one poll happened to see does not fail the check before
   await halves.round();
   members.delete("");
   await host.clock.sleep(90_000);
-  expect(asChecks(halves.healthProblems())).toEqual([]);
+  expect(asChecksWithFixes(halves.healthProblems())).toEqual([]);
 });

@@ -256,7 +256,9 @@ describe("status screen", () => {
   });
 
   test("shows a lost address as a problem", () => {
-    const checks = [{ name: "address", ok: false, message: "this node entered service with 192.0.2.2" }];
+    const checks = [
+      { name: "address", code: "address-lost", ok: false, message: "this node entered service with 192.0.2.2" },
+    ];
     const health = { verdict: "unhealthy", uptimeSeconds: 1, checks } as const;
     expect(renderStatusLines(view({ node: node({ health }) }))).toContainEqual(
       expect.stringMatching(/^problem: this node entered service with 192.0.2.2; restore the address/),
@@ -264,7 +266,9 @@ describe("status screen", () => {
   });
 
   test("shows why a controller is fenced", () => {
-    const checks = [{ name: "stood down", ok: false, message: "the cluster was restored on n4" }];
+    const checks = [
+      { name: "stood down", code: "controller-fenced", ok: false, message: "the cluster was restored on n4" },
+    ];
     const health = { verdict: "unhealthy", uptimeSeconds: 1, checks } as const;
     expect(renderStatusLines(view({ node: node({ health }) }))).toContainEqual(
       expect.stringMatching(/^problem: the cluster was restored on n4; reset this node/),

@@ -317,9 +317,7 @@ function renderNetwork(node: NodeAnswer | undefined): string[] {
     const heard = link.peers.filter((peer) =>
       peer.state === undefined ? peer.lastHandshake !== undefined : CONNECTED_PEER_STATES.has(peer.state),
     ).length;
-    const troubled = link.peers.filter(
-      ({ state, cause }) => cause !== undefined && !INACTIVE_PEER_STATES.has(state ?? ""),
-    );
+    const troubled = link.peers.filter(({ state, cause }) => cause !== undefined && !INACTIVE_PEER_STATES.has(state));
     return [
       `overlay: ${link.name} ${link.up ? "up" : "down"} ${link.addresses.join(" ")}, ${heard} of ${link.peers.length} peers connected`,
       // The network view (key `n`) lists the remaining peers.

@@ -240,13 +240,17 @@ test("never says healthy beside a problem that the API has not reported", async 
 });
 
 test.each([
-  ["readiness unknown", "Kubernetes has not reported whether the node is ready"],
-  ["not ready", "the node is not ready to run pods"],
-  ["starting for the first time", "Kubernetes is starting"],
-])("the health line for %p has no URL to read out", async (state, summary) => {
+  ["node-readiness-unknown", "Kubernetes has not reported whether the node is ready"],
+  ["node-not-ready", "the node is not ready to run pods"],
+  ["node-starting", "Kubernetes is starting"],
+])("the health line for %p has no URL to read out", async (code, summary) => {
   const { node, ...view } = await (await createHealthyNode()).viewAfterMinutes();
-  const message = `${state}: https://localhost:6443/api/v1/nodes/n1 refused the connection`;
-  const health = { verdict: "degraded", uptimeSeconds: 1, checks: [{ name: "node", ok: false, message }] } as const;
+  const message = "https://localhost:6443/api/v1/nodes/n1 refused the connection";
+  const health = {
+    verdict: "degraded",
+    uptimeSeconds: 1,
+    checks: [{ name: "node", code, ok: false, message }],
+  } as const;
   const lines = renderStatusLines({ ...view, ...(node && { node: { ...node, health } }) });
   expect(lines.filter(isHealthOrProblem)).toEqual([`health: degraded: ${summary}`, expect.stringContaining(message)]);
 });

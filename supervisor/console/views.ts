@@ -55,7 +55,7 @@ const views: Readonly<Record<string, DetailView>> = {
         `${link.name} ${link.up ? "up" : "down"} ${link.addresses.join(" ")} public key ${link.publicKey ?? "unknown"}`,
         ...link.peers.flatMap((peer) => [
           `  peer ${peer.publicKey} ${peer.endpoint ?? ""} handshake ${peer.lastHandshake ?? "never"}`,
-          ...(peer.cause === undefined ? [] : [`    ${peer.state ?? "no contact"}: ${peer.cause}`]),
+          ...(peer.cause === undefined ? [] : [`    ${peer.state}: ${peer.cause}`]),
         ]),
       ]),
       ...(node.ha === undefined ? [] : [`virtual IP ${node.ha.vip}${formatVipHolder(node.ha)}`]),

@@ -43,7 +43,7 @@ test("an exposed key and a refusing TPM are reported with their commands, and wa
   const encryption = startService(await createUnlockedNode(), "network");
   const { health } = await createTestStatusService(state, { encryption }).node();
   expect(health.verdict).toBe("degraded");
-  expect(health.checks.find(({ name }) => name === "encryption")?.message).toMatch(
+  expect(health.checks.find(({ name }) => name === "encryption")?.fix).toMatch(
     /cctl luks recovery-system.*cctl luks unlock-system/,
   );
   await encryption.warnAboutProblems();

@@ -123,6 +123,7 @@ raid:
         expect(errorText(node)).toContain(
           "a node named 'n2' already exists in the cluster: machine other, 192.0.2.77, ready",
         );
+        expect(readFakeBootstrapStatus(node)?.errorCode).toBe("name-taken");
         expect(errorText(node)).toContain("this machine's ID is 0123456789abcdef0123456789abcdef");
         expectUntouched(node);
         cluster.nodes.delete("n2");

@@ -11,9 +11,10 @@ import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { type ConfirmedDisk, type PlannedDisk, lintConfirmedDisks } from "../../provision/first-boot/confirmed-lint.ts";
+import { type ConfirmedDisk, lintConfirmedDisks } from "../../provision/first-boot/confirmed-lint.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { readWipeOwnConsent } from "../node/storage/wipe-own-consent.ts";
+import type { FirstBootDisk } from "../../api/first-boot.ts";
 
 const isObject = (value: unknown): boolean => typeof value === "object" && value !== null;
 const diskSchema = z.object({
@@ -60,7 +61,7 @@ export function recordConfirmedDisks(
 export function checkConfirmedDisks(
   state: NodeStateStore,
   documentSha256: string,
-  planned: readonly PlannedDisk[],
+  planned: readonly FirstBootDisk[],
   planFindings: readonly Finding[],
 ): Result<void, AppError> {
   const record = readRecord(state);
@@ -85,11 +86,14 @@ export function checkConfirmedDisks(
   });
 }
 
-export const isPlannedDisk = (planned: readonly PlannedDisk[], disk: ListedDisk): boolean =>
+export const isPlannedDisk = (planned: readonly FirstBootDisk[], disk: ListedDisk): boolean =>
   planned.some(({ snapshot }) => diskIdentityKey(snapshot) === diskIdentityKey(disk));
 
 /** Fails if a disk that the plan overwrites is no longer as the planner saw it. */
-export function checkDisksUnchanged(planned: readonly PlannedDisk[], inventory: DiskInventory): Result<void, AppError> {
+export function checkDisksUnchanged(
+  planned: readonly FirstBootDisk[],
+  inventory: DiskInventory,
+): Result<void, AppError> {
   const readable = inventory.disks.filter(
     (disk) => !inventory.unknown.some((line) => isReadFailureForDisk(line, disk)),
   );

@@ -47,11 +47,11 @@ import {
   runBootstrapSteps,
 } from "./run-operation.ts";
 import type { OperationHandle } from "../../state/runner.ts";
-import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
 import { findInstallTargets, listSystemDisks } from "../../provision/first-boot/disk-plan.ts";
 import { applySeedSettings } from "./seed-settings.ts";
 import { checkConfirmedDisks } from "./confirmed-disks.ts";
 import { waitForDisks } from "./wait-for-disks.ts";
+import type { FirstBootDisk } from "../../api/first-boot.ts";
 
 export async function installFromLive(services: BootstrapServices): Promise<BootstrapOutcome> {
   const { reporter } = services;
@@ -207,7 +207,7 @@ async function persistSiteCa({ host, boot, cmdline }: BootstrapServices): Promis
 export async function inspectAndPlanInstall(
   services: Pick<BootstrapServices, "host" | "state" | "version" | "cmdline" | "boot" | "readInventory">,
   { document, found }: { readonly document: Document; readonly found: { readonly sha256: string } },
-): Promise<Result<InstallPlan & { readonly disks: readonly PlannedDisk[] }, AppError>> {
+): Promise<Result<InstallPlan & { readonly disks: readonly FirstBootDisk[] }, AppError>> {
   const { host, state, version, cmdline } = services;
   const image = await readLiveImage(services);
   if (!image.ok) return image;

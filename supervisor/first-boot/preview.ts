@@ -12,7 +12,6 @@ import { readImageRelease } from "../../lib/bundle/read-release.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
 import {
   findInstallTargets,
   lintOtherInstallations,
@@ -36,6 +35,7 @@ import { countMinorSteps } from "../../lib/bundle/k0s-change.ts";
 import { checkOwnK0sVersion } from "../../provision/first-boot/join/check.ts";
 import { peekClusterK0sVersion } from "../../provision/first-boot/join/query.ts";
 import type { CheckJoinStep } from "../../provision/first-boot/model.ts";
+import type { FirstBootDisk } from "../../api/first-boot.ts";
 
 type PreviewServices = Pick<BootstrapServices, "host" | "state" | "paths" | "version" | "boot" | "readInventory">;
 type SecretsByName = Readonly<Record<string, string>>;
@@ -59,7 +59,7 @@ interface Preview extends Pick<
   FirstBootPlan,
   "availableDisks" | "hiddenDisks" | "installHint" | "network" | "dataLocations" | "space" | "k0s"
 > {
-  readonly disks: readonly PlannedDisk[];
+  readonly disks: readonly FirstBootDisk[];
   readonly findings: readonly Finding[];
 }
 

@@ -14,12 +14,12 @@ import {
   takeOperationOwnership,
 } from "../../state/runner.ts";
 import type { BootstrapServices, FoundDocument } from "./bootstrap-services.ts";
-import { fail, formatError } from "../../lib/core/app-error.ts";
+import { fail, findRootCause, formatError } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { executeSteps } from "../../provision/machine/execute.ts";
-import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
 import { checkDisksUnchanged, isPlannedDisk } from "./confirmed-disks.ts";
 import { findOpenConflicts } from "../../api/messages/restore-conflict.ts";
+import type { FirstBootDisk } from "../../api/first-boot.ts";
 
 const pollMs = 1_000;
 
@@ -81,7 +81,7 @@ interface PlannedSteps<S extends StepBase> {
   readonly run: OperationHandle;
   readonly steps: readonly S[];
   /** The disks as the planner saw them. */
-  readonly disks: readonly PlannedDisk[];
+  readonly disks: readonly FirstBootDisk[];
   readonly executors: StepExecutorsByKind<S>;
   readonly secrets: ReadonlyMap<string, Secret>;
   readonly isSuperseded: (intent: StepIntent) => boolean;
@@ -138,7 +138,8 @@ function failOperation(services: BootstrapServices, run: OperationHandle | undef
   const [first = error.message] = text.split("\n");
   if (run !== undefined && state.operations.running()?.id === run.id) run.fail(text);
   state.events.add({ atMs, kind: "bootstrap-failed", severity: "error", message: first });
-  reporter.emit({ state: "failed", error: text.split("\n"), conflicts: findOpenConflicts(error) });
+  const errorCode = findRootCause(error).code;
+  reporter.emit({ state: "failed", error: text.split("\n"), errorCode, conflicts: findOpenConflicts(error) });
 }
 
 /** Stores the document unless it is already the latest, and returns the time since which it has been the active one. */

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { asChecks } from "../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../test/support/health-checks.ts";
 import { createLogUploadWatcher } from "./log-upload-watch.ts";
 
 const FAILING = [expect.stringMatching(/logs\.example\.net:8443 is not receiving.*--unit corium-log-upload/)];
@@ -24,7 +24,7 @@ function createNode() {
       await watcher.round();
       await host.clock.sleep(60_000);
     }
-    return asChecks(watcher.healthProblems()).map(({ message }) => message);
+    return asChecksWithFixes(watcher.healthProblems()).map(({ message }) => message);
   }
   return { node, log, upload, run, events: () => state.events.last().map(({ message }) => message) };
 }

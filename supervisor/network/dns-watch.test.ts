@@ -1,4 +1,4 @@
-import { asChecks } from "../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../test/support/health-checks.ts";
 import { expect, mock, spyOn, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
@@ -39,7 +39,7 @@ test.each([
     await watch.round();
     await host.clock.sleep(15_000);
   }
-  expect(asChecks(watch.healthProblems())).toHaveLength(problems);
+  expect(asChecksWithFixes(watch.healthProblems())).toHaveLength(problems);
   expect<unknown>(state.events.last().map(({ severity }) => severity)).toEqual(events);
 });
 
@@ -60,7 +60,7 @@ test.each([
   });
   for (let round = 0; round < 3; round += 1) await watch.round().then(() => host.clock.sleep(15_000));
   const problem = { name: "dns", message: expect.stringMatching(/^CoreDNS cannot start.* set dns\.servers/) };
-  expect(asChecks(watch.healthProblems())).toEqual(Array.from({ length: problems }, () => problem));
+  expect(asChecksWithFixes(watch.healthProblems())).toEqual(Array.from({ length: problems }, () => problem));
 });
 
 function createDaemon() {

@@ -1,7 +1,6 @@
 /** Handles a document that arrives before the first boot. */
 import type { Document } from "../../config/document.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
 import { storeSecrets } from "../../provision/machine/store-secrets.ts";
 import type { Requester } from "../../api/records.ts";
 import { recordConfirmedDisks } from "../first-boot/confirmed-disks.ts";
@@ -14,6 +13,7 @@ import { recordK0sConsent } from "../../state/k0s-consent.ts";
 import { DATASTORE_SUBJECT, type ExpectedCluster } from "../../api/datastore-disk.ts";
 import type { RestorePreferences } from "../../api/restore-conflict.ts";
 import { writeDatastoreRequest } from "../../state/first-boot-datastore.ts";
+import type { FirstBootDisk } from "../../api/first-boot.ts";
 
 /**
  * Returns true while bootstrap is changing the machine. A live system that has finished installing counts too, because
@@ -31,7 +31,7 @@ interface FirstBootDocument {
   readonly origin: "apply" | "install";
   readonly secrets?: Readonly<Record<string, string>>;
   /** Returns false if the sender confirmed something other than the disks that the document selects now. */
-  readonly isConfirmed?: (disks: readonly PlannedDisk[]) => boolean;
+  readonly isConfirmed?: (disks: readonly FirstBootDisk[]) => boolean;
   /** The network interface that the sender's plan showed. */
   readonly confirmedLink?: string | undefined;
   /** True if the sender uploads the document's image bundles later, so that the first boot must wait for them. */
@@ -58,7 +58,7 @@ async function refuseIfProvisioned(services: ApiServices, hasSecrets: boolean): 
 export async function acceptFirstBootDocument(
   services: ApiServices,
   sent: FirstBootDocument,
-): Promise<Result<readonly PlannedDisk[], ErrorResponse>> {
+): Promise<Result<readonly FirstBootDisk[], ErrorResponse>> {
   const hasSecrets = Object.keys(sent.secrets ?? {}).length > 0;
   const refusal = await refuseIfProvisioned(services, hasSecrets);
   if (refusal !== undefined) return err(refusal);

@@ -7,10 +7,7 @@ import { markClockVerified, setSystemClock } from "../../provision/machine/set-c
 import { isClockSynced, readImageBuildTimeMs } from "../../provision/machine/read-clock.ts";
 import type { ApiServices } from "./services.ts";
 
-/**
- * This header carries the enrolling client's time in ISO 8601. Older nodes ignore it, and older versions of cctl do not
- * send it.
- */
+/** This header carries the enrolling client's time in ISO 8601. */
 export const CLIENT_TIME_HEADER = "corium-time";
 
 /** A smaller difference is not worth stepping the clock. */

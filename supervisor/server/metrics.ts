@@ -146,7 +146,7 @@ export function formatPrometheusMetrics(node: NodeAnswer): string {
     ...family(
       "corium_certificate_not_after_timestamp_seconds",
       "Unix time at which the certificate expires.",
-      (node.certificates ?? []).map(({ name, notAfter }) => [{ certificate: name }, Date.parse(notAfter) / 1000]),
+      node.certificates.map(({ name, notAfter }) => [{ certificate: name }, Date.parse(notAfter) / 1000]),
     ),
     ...family(
       "corium_vip_held",

@@ -2,9 +2,9 @@
 import type { Document } from "../../config/document.ts";
 import { digestDiskSnapshot } from "../../disks/snapshot.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
 import { problem } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
+import type { FirstBootDisk } from "../../api/first-boot.ts";
 
 export const STALE_PLAN_RESPONSE = problem(
   412,
@@ -19,7 +19,7 @@ export const STALE_PLAN_RESPONSE = problem(
 export function computePlanConfirmation(
   currentEtag: string | undefined,
   text: string,
-  disks: readonly PlannedDisk[],
+  disks: readonly FirstBootDisk[],
   link: string | undefined,
 ): string {
   const assumed = disks.map(({ field, effect, snapshot }) => [field, effect, digestDiskSnapshot(snapshot)]);
@@ -38,14 +38,14 @@ export async function inspectSelectedDisks(
   { planFirstBoot }: ApiServices,
   document: Document,
   secrets: Readonly<Record<string, string>> = {},
-): Promise<readonly PlannedDisk[]> {
+): Promise<readonly FirstBootDisk[]> {
   const { install, disks, raid, luks } = document;
   const selectsDisks = install !== undefined || disks.length + raid.length + luks.length > 0;
   if (planFirstBoot === undefined || !selectsDisks) return [];
   return (await planFirstBoot(document, secrets, { skipsNetworkProbes: true })).disks;
 }
 
-export const describeBoundDisks = (disks: readonly PlannedDisk[]): { readonly boundDisks?: readonly string[] } =>
+export const describeBoundDisks = (disks: readonly FirstBootDisk[]): { readonly boundDisks?: readonly string[] } =>
   disks.length === 0
     ? {}
     : {

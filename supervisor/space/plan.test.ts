@@ -1,4 +1,4 @@
-import { asChecks } from "../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import * as fc from "fast-check";
 import { GIB, createSpaceTestNode } from "../../test/support/space-fixture.ts";
@@ -43,7 +43,7 @@ test.each([
   const { disk, space } = createSpaceTestNode(options);
   Object.assign(disk, change);
   const problems = findSpaceProblems((await space.filesystems()) ?? [], undefined);
-  expect(asChecks(problems).map(({ message }) => message.split(";")[0])).toEqual(
+  expect(asChecksWithFixes(problems).map(({ message }) => message.split(";")[0])).toEqual(
     expected === undefined ? [] : [expected],
   );
 });
@@ -58,7 +58,7 @@ test.each([
   disk.availableBytes = availableBytes;
   const filesystems = (await space.filesystems()) ?? [];
   const texts = [
-    asChecks(findSpaceProblems(filesystems, undefined))[0]?.message,
+    asChecksWithFixes(findSpaceProblems(filesystems, undefined))[0]?.message,
     formatSpaceUsage({ filesystems, consumers: [], warnings: [] }, "n1", true),
   ];
   expect(texts.map((text) => text?.includes("set node.kubelet.eviction.disk to 1%"))).toEqual([isOffered, isOffered]);
@@ -68,7 +68,7 @@ test("suggests a restart against DiskPressure only once there is space", async (
   const { disk, space } = createSpaceTestNode();
   const kubernetes = { service: "k0sworker.service", nodePressure: ["DiskPressure"] };
   const describe = async () =>
-    asChecks(findSpaceProblems((await space.filesystems()) ?? [], kubernetes)).at(-1)?.message;
+    asChecksWithFixes(findSpaceProblems((await space.filesystems()) ?? [], kubernetes)).at(-1)?.message;
   expect(await describe()).toContain("cctl restart NODE k0sworker");
   disk.availableBytes = GIB;
   expect(await describe()).toEndWith("`cctl disk usage NODE`");

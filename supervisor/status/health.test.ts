@@ -55,7 +55,7 @@ test("reports unhealthy when k0s is down or the state disk is full", async () =>
   expect(await stopped.health(true)).toMatchObject({
     status: "degraded",
     verdict: "unhealthy",
-    problems: ["k0s: k0scontroller.service is not active"],
+    problems: [expect.stringMatching(/^k0s: k0scontroller.service is not active; see why in `cctl logs/)],
   });
 
   const statusWithFreeBytes = (avail: number) => {

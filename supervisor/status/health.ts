@@ -185,6 +185,6 @@ function checkVip({ vip, holder, others = [], state }: NonNullable<NodeAnswer["h
   return { code: "vip-contested", cause: `${vip} is held by more than one machine: ${holders}` };
 }
 
-/** Returns a message for each failed check. */
+/** Returns the cause and the fix of each failed check. */
 export const describeFailedChecks = (checks: readonly HealthCheck[]): readonly string[] =>
-  checks.flatMap(({ name, ok, message }) => (ok ? [] : [message === undefined ? name : `${name}: ${message}`]));
+  checks.flatMap(({ name, ok, message, fix }) => (ok ? [] : `${name}: ${message}; ${fix}`));

@@ -75,7 +75,7 @@ describe("status", () => {
 
   test("includes the role and arrays if the first boot finishes during the collection", async () => {
     const state = createInMemoryState();
-    const array = { name: "data", level: "raid1", state: "healthy", active: 2, expected: 2 };
+    const array = { name: "data", level: "raid1", state: "healthy", active: 2, expected: 2, members: [] };
     const arrays = async () => {
       if (state.baseline.get() !== undefined) return [array];
       markBootstrapped(state);
@@ -97,7 +97,7 @@ describe("status", () => {
   test("is degraded for a degraded array or missing mount, and unhealthy for a stopped k0s or lost database", async () => {
     const state = createInMemoryState();
     markBootstrapped(state);
-    const array = { name: "data", level: "raid1", state: "degraded", active: 1, expected: 2 };
+    const array = { name: "data", level: "raid1", state: "degraded", active: 1, expected: 2, members: [] };
     const mount = { path: "/var/lib/k0s", source: "", filesystem: "", mounted: false };
     const collectors: StatusCollectors = {
       ...emptyStatusCollectors,
@@ -133,7 +133,7 @@ describe("status", () => {
     expect(storage.volumes).toEqual(volumes);
     expect(health.verdict).toBe("degraded");
     expect(health.checks.filter(({ ok: isOk }) => !isOk)).toMatchObject([
-      { name: "volume vault", ok: false, message: "locked; unlock it with `cctl luks unlock NODE vault`" },
+      { name: "volume vault", ok: false, message: "locked", fix: "unlock it with `cctl luks unlock NODE vault`" },
       { name: "volume attic", ok: false, message: "the underlying device is missing" },
       { name: "recovery key cellar", code: "volume-key-missing" },
     ]);
@@ -280,9 +280,10 @@ test("a node that has lost its cluster membership is degraded, with a recovery h
   const healthProblems = () => findMembershipProblems({ is: "deleted", sinceMs: 0, cure: "restart it" });
   const { health } = await createTestStatusService(state, { healthProblems }).node();
   expect(health.verdict).toBe("degraded");
-  expect(health.checks.find(({ name }) => name === "cluster")?.message).toBe(
-    "this node is no longer in the cluster: its Node object was deleted (since 1970-01-01T00:00:00.000Z); restart it",
-  );
+  expect(health.checks.find(({ name }) => name === "cluster")).toMatchObject({
+    message: "this node is no longer in the cluster: its Node object was deleted (since 1970-01-01T00:00:00.000Z)",
+    fix: "restart it",
+  });
 });
 
 test("a failing add-on makes a node degraded, and a pending one does not", async () => {

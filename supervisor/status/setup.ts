@@ -29,7 +29,14 @@ export async function readSetupStatus(
 ): Promise<NonNullable<NodeAnswer["setup"]>> {
   const status = await bootstrap.read();
   const state = status === undefined && (await hasBootstrapCrashed(host)) ? "failed" : reportedState;
-  const { message, details, step, conflicts, error = state === "failed" ? CRASH_LINES : undefined } = status ?? {};
+  const {
+    message,
+    details,
+    step,
+    conflicts,
+    errorCode,
+    error = state === "failed" ? CRASH_LINES : undefined,
+  } = status ?? {};
   const activity = message ?? step?.title;
   return {
     isLive: boot?.mode === "live",
@@ -37,6 +44,7 @@ export async function readSetupStatus(
     ...(activity === undefined ? {} : { message: activity }),
     ...(details === undefined ? {} : { details }),
     ...(error === undefined ? {} : { error }),
+    ...(errorCode === undefined ? {} : { errorCode }),
     ...(state === "failed" && conflicts && { conflicts }),
     macAddresses: await readMacAddresses(host),
     ...(k0sVersion === undefined ? {} : { k0sVersion }),

@@ -51,6 +51,7 @@ import { createResourceUsageReader } from "./usage.ts";
 import { isResetErasing } from "../node/lifecycle/reset-files.ts";
 import { findStateDiskSpaceProblems } from "../node/storage/state-disk.ts";
 import { readAwaitedRestore } from "../restore/datastore/awaited.ts";
+import { isReportedByCheck } from "../../api/checks/faults.ts";
 
 export interface NodeStatusService {
   /** Returns the node's health. With `withVerdict`, it inspects the machine and includes the verdict of all checks. */
@@ -295,6 +296,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       config: {
         state: config.state,
         reasons: config.reasons.map(formatConfigReason),
+        otherReasons: config.reasons.filter((each) => !isReportedByCheck(each, health.checks)).map(formatConfigReason),
         ...(config.state === "unconfigured" && document?.role !== undefined && { givenRole: document.role }),
         ...(digest === undefined ? {} : { clusterDigest: digest }),
       },

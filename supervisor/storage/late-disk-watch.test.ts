@@ -1,4 +1,4 @@
-import { asChecks } from "../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import type { DiskIdentity, OwnedStorage } from "../../lib/core/disk.ts";
@@ -50,7 +50,7 @@ function boot(kind: OwnedStorage["kind"], fields: string, serials = "A") {
     state,
     poll,
     timeOut,
-    problems: () => asChecks(watcher.healthProblems()).map(({ message }) => message),
+    problems: () => asChecksWithFixes(watcher.healthProblems()).map(({ message }) => message),
   };
 }
 

@@ -1,4 +1,4 @@
-import { asChecks } from "../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { CLOCK_SET_MARKER_PATH } from "../../provision/machine/read-clock.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -15,7 +15,7 @@ function bootWith(verdict: string | undefined) {
     await round();
     await round();
     return {
-      health: asChecks(await findClockProblems(node))
+      health: asChecksWithFixes(await findClockProblems(node))
         .map(({ message }) => message)
         .join(),
       isPaused: await isRetentionPaused(node),

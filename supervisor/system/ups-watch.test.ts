@@ -1,4 +1,4 @@
-import { asChecks } from "../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -21,7 +21,7 @@ function createNode() {
     });
     await watcher.round();
     await host.clock.sleep(30_000);
-    return asChecks(watcher.healthProblems()).map(({ message }) => message);
+    return asChecksWithFixes(watcher.healthProblems()).map(({ message }) => message);
   };
   return { node, poll, events: () => state.events.last().map(({ severity, message }) => `${severity}: ${message}`) };
 }

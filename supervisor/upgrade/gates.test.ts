@@ -8,7 +8,6 @@ import type { Document } from "../../config/document.ts";
 import { queryNodeReadiness } from "../../k0s/membership/query.ts";
 import k0sStatus from "../../k0s/testdata/status-controller.json";
 import { ok } from "../../lib/core/result.ts";
-import { BMC_LINK_GROUP } from "../../provision/machine/facts.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
@@ -17,8 +16,7 @@ import { markBootstrapped } from "../../test/support/status-fixture.ts";
 import { FAKE_KUBELET_KUBECONFIG, parseDocumentCached } from "../../test/support/two-slots-node.ts";
 import { CLOCK_SUSPECT_PATH } from "../node/clock-problem.ts";
 import { waitForKubernetesHealthGate } from "./gates.ts";
-import { findPreStartRegressions, type RecordedKubernetesHealth } from "./regressions.ts";
-import { unwrap } from "../../test/support/unwrap.ts";
+import type { RecordedKubernetesHealth } from "./regressions.ts";
 import { readPreStartHealth, captureKubernetesHealth } from "./inspect.ts";
 import before from "./testdata/before.json";
 import brokenNetwork from "./testdata/broken-network.json";
@@ -70,29 +68,24 @@ async function outcomeOf(cluster: RecordedKubernetesHealth, capture: Capture, is
   return passed.ok ? "passed" : passed.error.message;
 }
 
-describe.each([
-  ["this release", record],
-  ["an older release", async (): Promise<RecordedKubernetesHealth> => before.olderRecord],
-])("gate B with a record written by %s", (_name, recorded) => {
+describe("gate B", () => {
   test("fails for a dead kubelet although its Node still says Ready", async () => {
     expect(deadKubelet.node.status.conditions).toMatchObject([{ type: "Ready", status: "True" }]);
-    expect(await outcomeOf(await recorded(), deadKubelet)).toEndWith("the kubelet has not reported since this boot");
+    expect(await outcomeOf(await record(), deadKubelet)).toEndWith("the kubelet has not reported since this boot");
   });
 
   test("fails for a broken pod network", async () => {
-    expect(await outcomeOf(await recorded(), brokenNetwork)).toMatch(
+    expect(await outcomeOf(await record(), brokenNetwork)).toMatch(
       /3 previously running pods are not running: default\/web-\S+ has not started since the reboot/,
     );
   });
 
   test("fails for pods whose status is from the previous boot", async () => {
-    expect(await outcomeOf(await recorded(), { ...goodBoot, pods: before.pods })).toContain(
-      "5 previously running pods",
-    );
+    expect(await outcomeOf(await record(), { ...goodBoot, pods: before.pods })).toContain("5 previously running pods");
   });
 
   test("passes a good boot while a Job's pod starts and the already broken pods stay broken", async () => {
-    expect(await outcomeOf(await recorded(), goodBoot)).toBe("passed");
+    expect(await outcomeOf(await record(), goodBoot)).toBe("passed");
   });
 });
 
@@ -113,44 +106,6 @@ test("a Node is not ready once its kubelet's Lease has expired, whatever its con
   expect(await queryNodeReadiness(host, "solo", state.bootId)).toEqual({
     isReady: false,
     why: expect.stringContaining("the kubelet stopped reporting"),
-  });
-});
-
-test("does not miss a BMC's interface, which an older release recorded as a link", async () => {
-  const ports = await portsAt(goodBoot);
-  const lease = { family: "inet", local: "169.254.1.2", prefixlen: 16, dynamic: true };
-  const links = JSON.stringify([{ ifname: "idrac", flags: ["UP"], addr_info: [lease] }]);
-  ports.host.programs.set("ip", ({ argv }) => (argv.includes("addr") ? links : "[]"));
-  const now = unwrap(await readPreStartHealth(ports, document));
-  expect(findPreStartRegressions({ ...now, links: ["eno1", "idrac"] }, now)).toEqual([
-    "interface eno1 is down or has no address",
-  ]);
-});
-
-describe("a route and a DNS server that are gone after the upgrade", () => {
-  async function compareWithLease(lease: string, { isOlderRecord = true } = {}): Promise<readonly string[]> {
-    const ports = await portsAt(goodBoot);
-    const links = JSON.stringify([{ ifname: "usb0", flags: ["UP"], group: String(BMC_LINK_GROUP) }]);
-    ports.host.programs.set("ip", ({ argv }) => (argv.includes("addr") ? links : "[]"));
-    ports.host.put("/sys/class/net/usb0/ifindex", "3\n");
-    ports.host.put("/run/systemd/netif/leases/3", `ADDRESS=16.1.15.2\nNETMASK=255.255.255.252\n${lease}`);
-    const now = unwrap(await readPreStartHealth(ports, document));
-    const { uplinks: _, ...older } = now;
-    const recorded = { ...(isOlderRecord ? older : now), hasDefaultRoute: true, hasNameServer: true };
-    return findPreStartRegressions(recorded, now);
-  }
-  const offers = "ROUTER=16.1.15.1\nDNS=16.1.15.1\n";
-  const both = ["there is no default route", "there is no DNS server"];
-
-  test("leave only the DNS server to be set, if an older release took both from the BMC", async () => {
-    expect(await compareWithLease(offers)).toEqual([
-      "there is no DNS server, because the BMC's is no longer used (set dns.servers first)",
-    ]);
-  });
-
-  test("are both missed if the BMC offers neither, or the previous release ignored its offer", async () => {
-    expect(await compareWithLease("")).toEqual(both);
-    expect(await compareWithLease(offers, { isOlderRecord: false })).toEqual(both);
   });
 });
 

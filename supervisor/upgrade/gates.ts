@@ -19,7 +19,6 @@ import {
   readPreStartHealth,
 } from "./inspect.ts";
 import type { TrialBootRecord } from "./records.ts";
-import { inferPodExpectations } from "./workload.ts";
 
 const PAUSE_MS = { least: 500, most: 5_000 } as const;
 /** A kubelet or pod that starts and then crashes does so within this time. */
@@ -60,19 +59,14 @@ export const waitForPreStartHealthGate = (
 
 /** Returns a function that compares Kubernetes on this node with the trial's record. */
 function createClusterCheck({ ports, trial }: TrialGateContext, document: Document): () => Promise<readonly string[]> {
-  const { host, state } = ports;
-  let before = trial.before.cluster;
+  const { host } = ports;
   let bootedAtMs = computeBootTimeMs(host.clock);
   return async () => {
     const now = await readNodeKubernetesSnapshot(ports, document);
     // NTP may step the clock forward after containers have started. Keep the earliest boot time so that they do not
     // appear to predate the boot.
     bootedAtMs = Math.min(bootedAtMs, computeBootTimeMs(host.clock));
-    if (before.pods === undefined && before.waitingPods && before.notReady === undefined && now.pods) {
-      const requestedAtMs = state.operations.get(trial.operation)?.createdAtMs ?? bootedAtMs;
-      before = { ...before, pods: inferPodExpectations(now.pods, before.waitingPods, requestedAtMs, bootedAtMs) };
-    }
-    return findKubernetesRegressions(before, now, bootedAtMs);
+    return findKubernetesRegressions(trial.before.cluster, now, bootedAtMs);
   };
 }
 

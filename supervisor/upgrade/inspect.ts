@@ -8,7 +8,7 @@ import { queryNodePods, queryNodeReadiness } from "../../k0s/membership/query.ts
 import { describeWaitingPods } from "../../k0s/membership/pods.ts";
 import { explainK0sNotReady } from "../../k0s/service/control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { Clock, Host } from "../../lib/core/ports.ts";
+import type { Clock } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import {
@@ -44,17 +44,6 @@ export async function readPersistentKernelArgs({
   return cmdline.ok ? ok(selectPersistentKernelArguments(cmdline.value)) : cmdline;
 }
 
-/** networkd saves a lease with all its options, also those that it is told not to use. An unreadable one offers nothing. */
-async function readLeaseOffers(host: Host, links: readonly NetworkLink[]) {
-  let leases = "";
-  for (const { name } of links) {
-    const index = await host.files.readText(`/sys/class/net/${name}/ifindex`);
-    const lease = index.ok ? await host.files.readText(`/run/systemd/netif/leases/${index.value.trim()}`) : index;
-    if (lease.ok) leases += lease.value;
-  }
-  return { hasRouter: /^ROUTER=./m.test(leases), hasNameServer: /^DNS=./m.test(leases) };
-}
-
 export async function readPreStartHealth(
   ports: HealthInspectionDependencies,
   document: Document,
@@ -77,10 +66,6 @@ export async function readPreStartHealth(
     hasDaemon: await hasDaemon(ports),
     hostname: (await readHostnameAndOsInfo(host)).hostname,
     links: links.map(({ name }) => name),
-    ...(bmcLinks.length > 0 && {
-      bmcLinks: bmcLinks.map(({ name }) => name),
-      bmcOffers: await readLeaseOffers(host, bmcLinks),
-    }),
     uplinks: network.value.links.filter(isUplink).map(({ name }) => name),
     addresses: findLostNodeAddresses(recorded, []).filter((address) => !missing.includes(address)),
     hasDefaultRoute: findDefaultRoute(network.value.routes) !== undefined,

@@ -14,12 +14,8 @@ export interface HostHealthBeforeK0s {
    * because of DHCP.
    */
   readonly links: readonly string[];
-  /** The interfaces to the site's network that exist, with or without an address. Older releases do not record them. */
-  readonly uplinks?: readonly string[];
-  /** The interfaces to the machine's own BMC. Older releases list them in `links`. */
-  readonly bmcLinks?: readonly string[];
-  /** What the DHCP leases on those interfaces offer. Older releases use it. */
-  readonly bmcOffers?: { readonly hasRouter: boolean; readonly hasNameServer: boolean };
+  /** The interfaces to the site's network that exist, with or without an address. */
+  readonly uplinks: readonly string[];
   /** The node's current addresses that k0s was configured with. */
   readonly addresses: readonly string[];
   readonly hasDefaultRoute: boolean;
@@ -48,10 +44,7 @@ export interface NodeKubernetesSnapshot extends KubernetesHealth {
 
 /** The health of Kubernetes on this node before the reboot, as stored in the trial record. */
 export interface RecordedKubernetesHealth extends KubernetesHealth {
-  /**
-   * Describes the pods with a waiting container; absent if pods could not be listed. The gate of an older release needs this
-   * in a rollback, and an older release records nothing else about pods.
-   */
+  /** Describes the pods with a waiting container; absent if pods could not be listed. Without it, 0.2.2 checks no pod in a rollback. */
   readonly waitingPods?: readonly string[];
   readonly pods?: readonly PodExpectation[];
 }
@@ -65,25 +58,17 @@ const findMissing = (before: readonly string[], now: readonly string[]): readonl
   before.filter((each) => !now.includes(each));
 
 function findNetworkRegressions(before: HostHealthBeforeK0s, now: HostHealthBeforeK0s): readonly string[] {
-  // Only the record of an older release lacks `uplinks`.
-  const fromBmc = before.uplinks === undefined ? now.bmcOffers : undefined;
-  // A route to the BMC led nowhere. Its DNS server is missed all the same, because CoreDNS crashes without any.
-  const hasLostRoute = before.hasDefaultRoute && !now.hasDefaultRoute && fromBmc?.hasRouter !== true;
-  const dnsHint =
-    fromBmc?.hasNameServer === true ? ", because the BMC's is no longer used (set dns.servers first)" : "";
   return [
-    ...findMissing(before.links, [...now.links, ...(now.bmcLinks ?? [])]).map(
-      (link) => `interface ${link} is down or has no address`,
-    ),
+    ...findMissing(before.links, now.links).map((link) => `interface ${link} is down or has no address`),
     ...findMissing(before.addresses, now.addresses).map((address) => `the address ${address} is missing`),
-    ...(hasLostRoute ? ["there is no default route"] : []),
-    ...(before.hasNameServer && !now.hasNameServer ? [`there is no DNS server${dnsHint}`] : []),
+    ...(before.hasDefaultRoute && !now.hasDefaultRoute ? ["there is no default route"] : []),
+    ...(before.hasNameServer && !now.hasNameServer ? ["there is no DNS server"] : []),
   ];
 }
 
 /** Returns the regressions that an outage at the site would explain. No outage removes an interface or stops a tunnel. */
 export const findOutageRegressions = (before: HostHealthBeforeK0s, now: HostHealthBeforeK0s): readonly string[] =>
-  findNetworkRegressions({ ...before, links: before.links.filter((link) => now.uplinks?.includes(link)) }, now);
+  findNetworkRegressions({ ...before, links: before.links.filter((link) => now.uplinks.includes(link)) }, now);
 
 /**
  * Gate A: returns a message for each part of the API, network or mounts that worked before the reboot and does not now.

@@ -12,7 +12,6 @@ import {
   TwoSlotMachine,
 } from "../../test/support/two-slots.ts";
 import { k0sStartBlockerPath } from "../node/lifecycle/k0s-hold.ts";
-import { readTrialRecord, writeTrialRecord } from "./records.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -105,23 +104,6 @@ describe("the health gates of a trial boot", () => {
     const node = Object.assign(new TwoSlotMachine(QUICK), { ails: () => ({ hasKubelet: false }) });
     await node.upgrade(NEW_RELEASE);
     expect(node.running).toEqual(NEW_RELEASE);
-  });
-
-  test.each<[Partial<SimulatedNodeConditions>, string]>([
-    [{ hasKubelet: false }, "the kubelet has not reported since this boot"],
-    [{ hasPodNetwork: false }, "default/web-0 has not started since the reboot"],
-    [{ waitingPods: 1 }, "default/web-0 is in CrashLoopBackOff"],
-    [{ startsJob: true, pods: 2 }, "succeeded"],
-  ])("with a record from a release that lists only waiting pods, %j ends with: %s", async (health, end) => {
-    const node = Object.assign(new TwoSlotMachine(QUICK), { ails: onTrial(health) });
-    node.onCall = () => {
-      const trial = readTrialRecord(node.state);
-      if (trial === undefined) return;
-      node.onCall = undefined;
-      writeTrialRecord(node.state, { ...trial, before: { ...trial.before, cluster: { waitingPods: [] } } });
-    };
-    await node.upgrade(NEW_RELEASE);
-    expect([node.onCall, describeOutcome(node)]).toEqual([undefined, expect.stringContaining(end)]);
   });
 
   test("waiting pods are not blamed on the release if pods could not be listed before the upgrade", async () => {

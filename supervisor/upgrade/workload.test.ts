@@ -1,6 +1,6 @@
-import { describe, expect, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { type NodePod, parsePodPage } from "../../k0s/membership/pods.ts";
-import { findPodRegressions, inferPodExpectations, buildPodExpectations } from "./workload.ts";
+import { findPodRegressions, buildPodExpectations } from "./workload.ts";
 
 /**
  * Converts minutes since the first boot to a timestamp. The upgrade starts at minute 60 and the node boots again at
@@ -102,42 +102,4 @@ test.each<[string, NodePod[], NodePod[], string[]]>([
   expect(findPodRegressions(buildPodExpectations(before, UPGRADE_START_MS, FIRST_BOOT_MS), now, BOOT_MS)).toEqual(
     stopped,
   );
-});
-
-describe("with a record from an older release", () => {
-  const unreadySince = (minutes: number) => ({
-    status: { conditions: [{ type: "Ready", status: "False", lastTransitionTime: at(minutes) }] },
-  });
-
-  test.each<[string, NodePod, string[], number]>([
-    ["a pod that became unready during the reboot counts", pod("a-1", UNREADY, unreadySince(61)), [], 1],
-    ["a pod that was unready before does not count", pod("a-1", UNREADY, unreadySince(30)), [], 0],
-    ["a pod that the record names does not count", pod("a-1", STUCK), ["web-a-1 has ErrImagePull (image a)"], 0],
-    [
-      "a pod that came after the upgrade began does not count",
-      pod("a-1", STUCK, { status: { startTime: at(63) } }),
-      [],
-      0,
-    ],
-    ["a pod that crashes only now counts", pod("a-1", { ...CRASHES, restartCount: 2 }), [], 1],
-    ["a pod with many restarts may crash", pod("a-1", { ...CRASHES, restartCount: 40 }), [], 0],
-    ["a pod with many restarts must start", pod("a-1", { ...STUCK, restartCount: 40 }), [], 1],
-  ])("%s", (_name, now, waitingPods, count) => {
-    expect(
-      findPodRegressions(inferPodExpectations([now], waitingPods, UPGRADE_START_MS, BOOT_MS), [now], BOOT_MS),
-    ).toHaveLength(count);
-  });
-
-  test.each([
-    [1, "ready"],
-    [2, "started"],
-  ])("a pod with %d earlier restarts must be %s, whether or not it has already restarted", (restartCount, expected) => {
-    for (const container of [
-      { ...STUCK, restartCount },
-      { ...CRASHES, restartCount: restartCount + 1 },
-    ])
-      expect(inferPodExpectations([pod("a-1", container)], [], UPGRADE_START_MS, BOOT_MS)).toMatchObject([
-        { expected },
-      ]);
-  });
 });

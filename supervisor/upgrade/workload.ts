@@ -60,35 +60,6 @@ export function buildPodExpectations(
   });
 }
 
-/** Up to two restarts can be explained by the reboot and one crash after it. */
-const RESTARTS_OF_A_REBOOT = 2;
-
-/** Includes the restart that the reboot causes, even if the kubelet has not made it yet. */
-const countRestartsWithReboot = (container: PodContainerStatus, bootedAtMs: number): number =>
-  container.restarts + (hasStarted(container, bootedAtMs) ? 0 : 1);
-
-/**
- * Reconstructs the expectations from the first pod list after the reboot, for an older release that recorded only the
- * waiting pods.
- */
-export function inferPodExpectations(
-  pods: readonly NodePod[],
-  waitingPods: readonly string[],
-  upgradeStartMs: number,
-  bootedAtMs: number,
-): readonly PodExpectation[] {
-  const waiting = new Set(waitingPods.map((text) => text.split(" ")[0]));
-  return buildExpectations(pods, (pod) => {
-    const isNew = (pod.acceptedAtMs ?? Infinity) > upgradeStartMs;
-    const wasUnready = (pod.notReadySinceMs ?? Infinity) < upgradeStartMs;
-    if (isNew || wasUnready || waiting.has(pod.name) || pod.failure !== undefined) return "nothing";
-    const mayLoop =
-      crashedShortlyBefore(pod, upgradeStartMs, 0) ||
-      pod.containers.some((container) => countRestartsWithReboot(container, bootedAtMs) > RESTARTS_OF_A_REBOOT);
-    return mayLoop ? "started" : "ready";
-  });
-}
-
 /** Omits any workload whose pods were all broken. */
 function buildExpectations(
   pods: readonly NodePod[],

@@ -1,4 +1,4 @@
-import { asChecks } from "../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../test/support/health-checks.ts";
 import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -46,7 +46,7 @@ async function runWatch(
   });
   await watcher.watch(ending.signal);
   return {
-    healthProblems: asChecks(watcher.healthProblems()),
+    healthProblems: asChecksWithFixes(watcher.healthProblems()),
     events: state.events.last().map(({ message }) => message),
   };
 }

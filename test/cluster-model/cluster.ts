@@ -62,8 +62,6 @@ export interface Machine {
   isInService: boolean;
   /** Set for a release without revocable kubeconfigs. */
   hasOnlyEmergencyKey?: true;
-  /** Set for a release that cannot read encrypted Secrets. */
-  isKeyless?: boolean;
   /** Undefined if the machine does not report it. */
   k0sVersion: string | undefined;
   /** The time at which k0s stopped. Absent while it runs. */

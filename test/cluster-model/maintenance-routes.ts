@@ -52,6 +52,7 @@ function getReleases({ machine }: ModelRequest): Reply {
   const { running, staged } = machine.releases;
   const open = findOpenOperation(machine);
   return reply<UpgradeAnswer>({
+    architecture: "amd64",
     running: toRelease(running),
     ...(staged !== undefined && { target: { ...toRelease(staged), state: "staged" } }),
     ...(open?.kind === "upgrade" && { operation: { id: open.id, kind: open.kind } }),

@@ -26,6 +26,7 @@ export async function startRehearsal(request: ModelRequest<RestoreBody>): Promis
     former: [],
     isJoinable: false,
     isOnDataDisk: false,
+    checksDataDisks: true,
   } as const;
   if (isDryRun) return reply<RestoreAnswer>({ ...answer, status: "planned" });
   const { text, document } = parse(machine, body.document ?? "");
@@ -40,7 +41,7 @@ export async function startRehearsal(request: ModelRequest<RestoreBody>): Promis
 }
 
 export const REHEARSAL_ROUTES = {
-  "GET /v1/images": (): Reply => reply<ImagesAnswer>({ bundles: [] }),
+  "GET /v1/images": (): Reply => reply<ImagesAnswer>({ bundles: [], architecture: "amd64", findsByHash: true }),
   "GET /v1/volume-restore": (): Reply =>
     reply<VolumeRestoreStatus>({ state: "none", items: [], locked: [], warnings: [] }),
   "POST /v1/restore/rehearsal-plan": (): Reply => reply<RehearsalPlanAnswer>(PLAN),

@@ -76,7 +76,10 @@ function acceptBackup(request: ModelRequest<RestoreBody>): Reply {
   startFirstBoot(request);
   const backup = { at: "", hostname: "", cluster: "shop" };
   const plan = { backup, lost: [], kept: [], warnings: [], former: [], isJoinable: true, isOnDataDisk: false };
-  return reply<RestoreAnswer>({ ...plan, status: "restoring", onto: "first-boot", hostname: machine.name }, 202);
+  return reply<RestoreAnswer>(
+    { ...plan, checksDataDisks: true as const, status: "restoring", onto: "first-boot", hostname: machine.name },
+    202,
+  );
 }
 
 export const RESTORE_ROUTES = {

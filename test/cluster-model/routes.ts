@@ -29,6 +29,8 @@ import { MAINTENANCE_ROUTES } from "./maintenance-routes.ts";
 import { MOVE_ROUTES, describeKeptAddress, isRebootDue } from "./move-routes.ts";
 import { REHEARSAL_ROUTES } from "./rehearsal-routes.ts";
 import { RESTORE_ROUTES, isUploadDue } from "./restore-routes.ts";
+import type { CheckIdentity } from "../../api/checks/model.ts";
+import { evaluateVerdict, toFailedCheck } from "../../api/checks/report.ts";
 
 const HEARTBEAT_MS = 5_000;
 
@@ -79,11 +81,15 @@ async function getOperation({ cluster, machine, id, sendLine }: ModelRequest): P
 function checkHealth(cluster: Cluster, machine: Machine): NodeAnswer["health"] {
   const isMember = cluster.etcd.has(machine);
   const isForgotten = !isMember && cluster.nodes.get(machine.name)?.machine !== machine;
-  const critical = [...(isK0sUp(machine) ? [] : ["k0s"]), ...(isMember && !hasQuorum(cluster) ? ["etcd quorum"] : [])];
   const silent = isMember ? [...cluster.etcd].filter((other) => !isK0sUp(other)) : [];
-  const failed = [...critical, ...silent.map(({ name }) => `etcd member ${name}`), ...(isForgotten ? ["cluster"] : [])];
-  const verdict = critical.length > 0 ? "unhealthy" : failed.length > 0 ? "degraded" : "healthy";
-  return { verdict, uptimeSeconds: 0, checks: failed.map((name) => ({ name, ok: false })) };
+  const failed: readonly CheckIdentity[] = [
+    ...(isK0sUp(machine) ? [] : [{ code: "k0s-stopped", subject: "k0scontroller" } as const]),
+    ...(isMember && !hasQuorum(cluster) ? [{ code: "etcd-quorum-lost" } as const] : []),
+    ...silent.map(({ name }) => ({ code: "etcd-member-down", subject: name }) as const),
+    ...(isForgotten ? [{ code: "membership-lost" } as const] : []),
+  ];
+  const checks = failed.map((check) => toFailedCheck({ ...check, cause: "failed" }));
+  return { verdict: evaluateVerdict(failed), uptimeSeconds: 0, checks };
 }
 
 function describeTunnel(cluster: Cluster, machine: Machine): NodeAnswer["overlay"] {
@@ -108,6 +114,7 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
     management: {},
     storage: { arrays: [], mounts: [] },
     overlay: [],
+    certificates: [],
     config: { state: "unconfigured", reasons: [] },
     ...(machine.restore && {
       restore: {
@@ -130,7 +137,7 @@ function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
         ...(conflict && { conflicts: [conflict] }),
         macAddresses: [],
         ...(k0sVersion && { k0sVersion }),
-        ...(machine.isKeyless !== true && { readsEncryptedSecrets: true }),
+        readsEncryptedSecrets: true,
       },
     };
   return {

@@ -70,18 +70,6 @@ test("a new worker is neither newer than a controller nor four minor versions ol
   await expectRefusal(site, "", /more than 3 minor versions behind/);
 });
 
-test("an unknown version is refused, except that of an older release which may well fit", async () => {
-  const site = await createRunningCluster({});
-  await addToFile(site, "m2", "controller", K0S_VERSION);
-  site.machine("m1").k0sVersion = undefined;
-  await expectRefusal(site, "", /m1 did not report its own/);
-  [site.machine("m1").k0sVersion, site.machine("m2").k0sVersion] = [k0s(37), undefined];
-  await expectRefusal(site, "", /whose k0s is older than v1\.37/);
-  site.machine("m1").k0sVersion = K0S_VERSION;
-  const { status, output } = await site.apply();
-  expect([status, output]).toEqual([0, expect.stringContaining("does not report its k0s version")]);
-});
-
 test.each([
   [35, "--kubernetes", /release with k0s v1\.35.*--kubernetes/, "a minor version change"],
   [33, "--allow-version-skew", /release with k0s v1\.33.*--allow-version-skew/, "a change of 3 minor versions"],
@@ -96,25 +84,6 @@ test.each([
   const { status, output } = await site.apply(`${RESTORE} ${flag}`);
   expect([status, output]).toEqual([0, expect.stringContaining(`k0s: ${k0s(minor)} → ${K0S_VERSION}, ${kind}`)]);
   expect(output.includes("which is not supported")).toBe(minor === 33);
-});
-
-test("a release that cannot read encrypted Secrets joins only as a worker", async () => {
-  const site = await createRunningCluster({ controllers: 2 });
-  await addToFile(site, "m3", "controller", K0S_VERSION);
-  site.machine("m3").isKeyless = true;
-  await expectRefusal(site, "", /cannot read the cluster's encrypted Secrets/);
-  Object.assign(site.file.entries[2] ?? {}, { role: "worker" });
-  expect((await site.apply()).status).toBe(0);
-});
-
-test.each(["m1", "m2"])("a backup with encrypted Secrets is not restored while %s cannot read them", async (name) => {
-  const site = await createRunningCluster({ controllers: 2 });
-  await backUpCluster(site, site.file, { encryptedSecrets: true });
-  await replaceMachines(site, site.file.entries);
-  site.machine(name).isKeyless = true;
-  await expectRefusal(site, RESTORE, /cannot read the cluster's encrypted Secrets/);
-  site.machine(name).isKeyless = false;
-  expect((await site.apply(RESTORE)).status).toBe(0);
 });
 
 test("the plan of a restore names each surviving worker that is newer than the controller", async () => {

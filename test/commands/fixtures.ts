@@ -124,8 +124,8 @@ export function listDefaultResponses(node: string): Responses {
   const backupName = formatBackupFileName("n1", backupFacts.cluster.id, backupFacts.at);
   if (node === "n4")
     return {
-      "GET /v1/node": { hostname: node, phase: "provisioning", setup: {} },
-      "POST /v1/config dry-run": { status: "planned", role: "worker", firstBoot: {} },
+      "GET /v1/node": { hostname: node, phase: "provisioning", setup: { k0sVersion: "v1.36.8+k0s.0" } },
+      "POST /v1/config dry-run": { status: "planned", role: "worker", firstBoot: { confirmation: "plan" } },
     };
   return {
     "GET /v1/node": {
@@ -136,7 +136,7 @@ export function listDefaultResponses(node: string): Responses {
       role: "controller+worker",
       cluster: "shop",
       clusterID: "shop",
-      kubernetes: { active: true, nodeReady: true },
+      kubernetes: { version: "v1.36.8+k0s.0", active: true, nodeReady: true },
       config: { state: "in-sync" },
       ha: { holder: node === "n1" },
       overlay: [{ name: "wg0", up: true, publicKey: overlayKeyOf(node) }],

@@ -119,7 +119,7 @@ export const CHANGING_COMMANDS: readonly ChangingCommand[] = [
     reply: "wipe-own",
   },
   { line: `handover ${ALL}`, plan: "cilium" },
-  { line: "images push n1 /apps.tar" },
+  { line: "images push n1 /apps.tar", responses: { "GET /v1/images": { architecture: "amd64" } } },
   { line: "images remove n1 apps", question: "Remove the image bundle apps" },
   { line: "join-token n1 --role worker" },
   { line: "kubeconfig n1 --user bob --role view" },

@@ -9,10 +9,9 @@ import { cpSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 import { type ContainerLabOptions, createContainerTestLab } from "../../sandbox/container/lab.ts";
-import { formatTestNetworkIp } from "../../sandbox/container/network.ts";
 import { cctlPath } from "../../sandbox/qemu/node.ts";
 import { until } from "../../sandbox/until.ts";
-import { EARLY_RELEASE, LAST_RELEASE, buildReleasedContainerRoot } from "../qemu/harness/released-image.ts";
+import { LAST_RELEASE, buildReleasedContainerRoot } from "../qemu/harness/released-image.ts";
 import { createReplaceableCctl } from "../qemu/harness/replaceable-cctl.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { createTestSequence } from "../support/sequence.ts";
@@ -32,12 +31,7 @@ const W2: SiteMachine = { name: "w2", number: 22, role: "worker" };
 const VIP_BLOCKS = { all: { firewall: FIREWALL } };
 const SYSCTL = "net.ipv4.tcp_fin_timeout";
 
-const release = process.env["CORIUM_RELEASED_COMMIT"] ?? LAST_RELEASE;
-/** The early release cannot change labels, move, grow, or find a taken name before the first boot. */
-const isEarly = release === EARLY_RELEASE;
-/** Release 0.2.0 keeps no kubeconfig in the store, so this cctl has to issue one. */
-const lacksStoredKubeconfig = release === "f788c7af";
-const releasedRoot = await buildReleasedContainerRoot(release);
+const releasedRoot = await buildReleasedContainerRoot(LAST_RELEASE);
 const releasedCctl = join(releasedRoot, "usr/bin/cctl");
 const cctl = createReplaceableCctl(releasedCctl);
 afterAll(() => cctl.remove());
@@ -78,16 +72,6 @@ async function expectSettingChanges(site: LifeSite): Promise<void> {
   await expectNothingPending(site, site.file.machines);
 }
 
-/** Expects a refusal that names the upgrade and no reset, and then undoes the edit of the file. */
-async function expectUpgradeNeeded(site: LifeSite, name: string, edit: () => void, ...flags: string[]): Promise<void> {
-  const before = { ...site.file };
-  edit();
-  const output = await site.expectRefusal(...flags);
-  expect(output).toContain(`cctl upgrade ${name} BUNDLE`);
-  expect(output).not.toContain("reset");
-  Object.assign(site.file, before);
-}
-
 describeMix(
   "the released cctl with these nodes",
   {},
@@ -117,7 +101,7 @@ describeMix(
       await expectNothingPending(site, site.file.machines);
     },
     "shuts the cluster down, and it comes back": async (site) => {
-      // The nodes now differ from the file, for which `status -f --check` exits with 5 since 0.2.1.
+      // The nodes now differ from the file, for which `status -f --check` exits with 5.
       const names = [...site.nodes.keys()];
       await waitUntilHealthy(site, names);
       await runCctlOrThrow(site.lab.operator, ["cluster", "shutdown", "-f", CLUSTER_FILE, "--yes"]);
@@ -159,42 +143,16 @@ describeMix(
       await expectOneCluster(site, site.file.machines);
       await expectNothingPending(site, site.file.machines);
     },
-    ...(isEarly && {
-      "replaces a dead worker at its old address, where only the first boot can tell": async (site) => {
-        await site.lab.destroy(site.node("w1"));
-        await eventually("w1 not to be Ready", async () =>
-          (await site.node("c1").kubectl(["get", "node", "w1"])).includes("NotReady"),
-        );
-        await site.lab.operator.must(["forget", "w1", "--yes"]);
-        await site.bootAndClaim(site.file.machines.filter(({ name }) => name === "w1"));
-        await expect(site.apply()).rejects.toThrow(/already exists in the cluster[^]*run the same command again/);
-        await site.followHint(await site.expectRefusal());
-        await expectOneCluster(site, site.file.machines);
-      },
-    }),
     "adds a controller with the VRRP password of the released store": async (site) => {
       site.file.machines = [...site.file.machines, C2];
       await site.bootAndClaim([C2]);
       await site.apply();
       await expectOneCluster(site, site.file.machines);
     },
-    ...(isEarly && {
-      "refuses a new label, and names the upgrade": (site) =>
-        expectUpgradeNeeded(site, "w1", () => site.edit("w1", { document: { node: { labels: { rack: "a" } } } })),
-      "refuses to move a controller, and names the upgrade": (site) => {
-        const links = [{ match: "host0", addresses: [`${formatTestNetworkIp(15)}/24`], gateway: "10.0.2.2" }];
-        const document = { ...site.file.machines.find(({ name }) => name === "c2")?.document, links };
-        return expectUpgradeNeeded(site, "c2", () => site.edit("c2", { number: 15, document }), "--move", "c2");
-      },
-    }),
-    ...(!isEarly && {
-      "restores a deleted kubeconfig, and issues a new key only if the store has none": async (site) => {
-        for (const isIssued of [lacksStoredKubeconfig, false]) {
-          rmSync(join(site.lab.operator.directory, KUBECONFIG_FILE));
-          expect((await site.apply()).includes("issued a new key")).toBe(isIssued);
-        }
-      },
-    }),
+    "restores a deleted kubeconfig without issuing a new key": async (site) => {
+      rmSync(join(site.lab.operator.directory, KUBECONFIG_FILE));
+      expect(await site.apply()).not.toContain("issued a new key");
+    },
     "prints a node's running document": async ({ lab }) => {
       expect(await lab.operator.must(["status", "c1", "--document"])).toContain("role: controller+worker");
     },
@@ -206,53 +164,37 @@ describeMix(
   },
 );
 
-if (!isEarly)
-  testNeeding(
-    ["S3 server"],
-    "one command restores the backup and the volume repository of a released node, with the released store",
-    async () => {
-      const machines: readonly SiteMachine[] = [{ name: "s1", number: 11, role: "single" }];
-      const bucket = await startBucket();
-      cctl.install(releasedCctl);
-      const old = createLifeSite(createSite(await createContainerTestLab({ nodeRoot: releasedRoot, cctl: cctl.path })));
-      const site = createLifeSite(createSite(await createContainerTestLab()));
-      try {
-        const backup = await prepareBackupBlock(old.lab.operator, bucket.httpPort, { directories: ["/srv/shop"] });
-        for (const { file } of [old, site])
-          Object.assign(file, { machines, blocks: { ...file.blocks, all: { ...file.blocks.all, backup } } });
-        await old.bootAndClaim(machines);
-        await old.node("s1").shell.must("mkdir -p /srv/shop && echo 42 >/srv/shop/orders");
-        await old.apply();
-        await old
-          .node("s1")
-          .kubectl(["apply", "-f", "-"], "{ apiVersion: v1, kind: Namespace, metadata: { name: shop } }");
-        await runCctlOrThrow(old.lab.operator, ["backup", "run", "s1"]);
-        await old.lab.destroy(old.node("s1"));
-        cpSync(old.lab.operator.directory, site.lab.operator.directory, { recursive: true });
-        await site.bootAndClaim(machines);
-        expect(await site.apply("--restore", "--powered-off", "s1")).toContain(
-          "s1: restored the cluster from corium-s1-",
-        );
-        expect(await site.node("s1").shell.must("cat /srv/shop/orders")).toBe("42");
-        expect(await site.node("s1").kubectl(["get", "namespace", "shop", "-o", "name"])).toContain("shop");
-      } finally {
-        await Promise.all([old.lab.close(), site.lab.close(), bucket.stop()]);
-      }
-    },
-    3 * FIRST_BOOT_TIMEOUT_MS,
-  );
-
-if (isEarly)
-  describeMix(
-    "this cctl with one released controller",
-    { nodeRoot: releasedRoot },
-    {
-      "refuses to grow the cluster, and names the upgrade": async (site) => {
-        site.file.machines = [C1];
-        await site.bootAndClaim([C1]);
-        await site.apply();
-        cctl.install(cctlPath);
-        await expectUpgradeNeeded(site, "c1", () => (site.file.blocks = VIP_BLOCKS), "--grow");
-      },
-    },
-  );
+testNeeding(
+  ["S3 server"],
+  "one command restores the backup and the volume repository of a released node, with the released store",
+  async () => {
+    const machines: readonly SiteMachine[] = [{ name: "s1", number: 11, role: "single" }];
+    const bucket = await startBucket();
+    cctl.install(releasedCctl);
+    const old = createLifeSite(createSite(await createContainerTestLab({ nodeRoot: releasedRoot, cctl: cctl.path })));
+    const site = createLifeSite(createSite(await createContainerTestLab()));
+    try {
+      const backup = await prepareBackupBlock(old.lab.operator, bucket.httpPort, { directories: ["/srv/shop"] });
+      for (const { file } of [old, site])
+        Object.assign(file, { machines, blocks: { ...file.blocks, all: { ...file.blocks.all, backup } } });
+      await old.bootAndClaim(machines);
+      await old.node("s1").shell.must("mkdir -p /srv/shop && echo 42 >/srv/shop/orders");
+      await old.apply();
+      await old
+        .node("s1")
+        .kubectl(["apply", "-f", "-"], "{ apiVersion: v1, kind: Namespace, metadata: { name: shop } }");
+      await runCctlOrThrow(old.lab.operator, ["backup", "run", "s1"]);
+      await old.lab.destroy(old.node("s1"));
+      cpSync(old.lab.operator.directory, site.lab.operator.directory, { recursive: true });
+      await site.bootAndClaim(machines);
+      expect(await site.apply("--restore", "--powered-off", "s1")).toContain(
+        "s1: restored the cluster from corium-s1-",
+      );
+      expect(await site.node("s1").shell.must("cat /srv/shop/orders")).toBe("42");
+      expect(await site.node("s1").kubectl(["get", "namespace", "shop", "-o", "name"])).toContain("shop");
+    } finally {
+      await Promise.all([old.lab.close(), site.lab.close(), bucket.stop()]);
+    }
+  },
+  3 * FIRST_BOOT_TIMEOUT_MS,
+);

@@ -1,6 +1,6 @@
 // budget: 900 s
 /** Tests restoring the backup of three simulated controllers onto a fourth machine, and onto one of the three. */
-import { asChecks } from "../support/health-checks.ts";
+import { asChecksWithFixes } from "../support/health-checks.ts";
 import { Database } from "bun:sqlite";
 import { afterEach, expect } from "bun:test";
 import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -179,7 +179,7 @@ testNeeding(
 
     const watch = createStaleControllerWatcher({ ...portsOf(d), memoryPath: "/run/corium/former.json" });
     const healthProblems = async () =>
-      watch.round().then(() => asChecks(watch.healthProblems()).map(({ message }) => message));
+      watch.round().then(() => asChecksWithFixes(watch.healthProblems()).map(({ message }) => message));
     expect(await healthProblems()).toEqual([]);
     await b.switchOn();
     await until("the one that was switched on is told", async () => (await healthProblems()).length > 0);
@@ -248,7 +248,10 @@ testNeeding(
     await rejoined.switchOff();
     await rejoined.switchOn();
     await waitForApi(rejoined);
-    expect([await listTestNamespaces(rejoined), asChecks(joined.healthProblems())]).toEqual([["made-before"], []]);
+    expect([await listTestNamespaces(rejoined), asChecksWithFixes(joined.healthProblems())]).toEqual([
+      ["made-before"],
+      [],
+    ]);
   },
   280_000,
 );

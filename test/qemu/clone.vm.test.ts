@@ -121,7 +121,7 @@ test(
       "node1 in the cluster is the original",
     );
     expect((await vm.shell.run(IS_OVERLAY_WATCHED)).exitCode).toBe(1);
-    await operator.must(["moved", "node", "--yes"], WAIT_MS);
+    await operator.must(["nodes", "confirm-hardware", "node", "--yes"], WAIT_MS);
     await vm.waitExit(WAIT_MS);
     expect(hasSentPeerArp()).toBe(false);
   },

@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { parse } from "yaml";
 import { version } from "../../lib/core/version.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
+import { ORDINARY_MINI_PC, setDefaultVmTraits } from "../../sandbox/qemu/traits.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { createSystemDiskOverlay } from "./harness/installed.ts";
@@ -18,6 +19,8 @@ import { findReleaseFile, prepareRehearsal } from "./harness/rehearsal.ts";
 import { LAST_RELEASE, prepareEarlierRelease } from "./harness/released-image.ts";
 import { createReplaceableCctl } from "./harness/replaceable-cctl.ts";
 import { UPGRADE_TIMEOUT_MS, createUpgradeDataDisks, wrapUpgradeTestNode } from "./harness/upgraded-node.ts";
+
+setDefaultVmTraits(ORDINARY_MINI_PC);
 
 const directory = mkdtempSync(join(tmpdir(), "corium-to-release-"));
 const release = join(directory, "release");

@@ -70,7 +70,7 @@ test("a peer is added, gets an endpoint and is removed", async () => {
 test("the API server's certificate gains a name", async () => {
   const names = "openssl x509 -noout -ext subjectAltName -in /var/lib/k0s/pki/server.crt";
   expect(await run(names)).not.toContain("k8s.example.net");
-  await change("cluster", "names", "node1", "--add", "k8s.example.net");
+  await change("cluster", "sans", "node1", "--add", "k8s.example.net");
   expect(await run(names)).toContain("DNS:k8s.example.net");
 });
 
@@ -115,7 +115,7 @@ test("a revoked colleague loses access, including an open event stream, and the 
   expect(await statusFor("bob")).toBe(NOT_AUTHORISED);
 
   await operator.must(["pki", "init", "--dir", "new"]);
-  await change("ca", "rotate", "--to", "new");
+  await change("pki", "rotate-ca", "--to", "new");
   await run("systemctl restart corium-apid");
   expect([await statusFor("new"), await statusFor("store")]).toEqual([0, NOT_AUTHORISED]);
 });

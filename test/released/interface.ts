@@ -90,9 +90,10 @@ function listMetrics(): readonly string[] {
 export function listInterface(): ReadonlySet<string> {
   return new Set([
     ...listFlags("cctl", globalFlagSpecs),
-    ...cctlCommands.flatMap(({ words, aliases = [], flags }) =>
-      [words.join(" "), ...aliases].flatMap((name) => [`cctl ${name}`, ...listFlags(`cctl ${name}`, flags)]),
-    ),
+    ...cctlCommands.flatMap(({ words, flags }) => {
+      const name = `cctl ${words.join(" ")}`;
+      return [name, ...listFlags(name, flags)];
+    }),
     ...Object.entries(cctlExitCodes).map(([name, code]) => `exit code ${code} is ${name}`),
     ...Object.entries(paths).flatMap(([path, methods]) =>
       Object.entries(methods).flatMap(([method, operation]) => listRoute(`${method.toUpperCase()} ${path}`, operation)),

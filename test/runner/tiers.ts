@@ -20,7 +20,7 @@ const RELEASE_VM_TESTS = [
   "mirror",
   "netboot-cluster",
   "upgrade",
-  "upgrade-from-release",
+  "upgrade-to-release",
   "ups",
   "verified-boot",
   "write-logs",

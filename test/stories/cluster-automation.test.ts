@@ -45,17 +45,6 @@ test("a dry run or a declined plan of a half-edited copy does not block the corr
   expect((await site.apply("--yes --no-kubeconfig")).all).toContain("cluster shop: applied");
 });
 
-test("a dry run does not record a mac that an older node cannot contradict", async () => {
-  await create(["c1"]);
-  const { status } = site.node("c1").services;
-  const { macAddresses: _, ...older } = await status.node();
-  Object.assign(status, { node: async () => older, recent: async () => older });
-  const before = readStore();
-  site.write(["c1"], SHOP, { c1: { mac: "52:54:00:00:00:99" } });
-  expect((await site.apply("--dry-run")).status).toBe(0);
-  expect(readStore()).toEqual(before);
-});
-
 test("a machine that a dry run has claimed needs no second look at its console, even at a pinned address", async () => {
   const node = await site.boot("c1", 11, { isClaimed: false });
   await site.cctl(`trust ${node.address} --fingerprint SHA256:${"A".repeat(43)}`);

@@ -150,13 +150,6 @@ describe("--grow", () => {
     expect(await refuse("--grow")).toContain("cannot grow the cluster while its members are unknown");
   });
 
-  test("names the upgrade for a node that does not know the request", async () => {
-    const problems = [{ severity: "error", code: "invalid", path: "", message: 'Unrecognized key: "grow"' }] as const;
-    const apply = async () => applyRefusal(400, "invalid-body", "invalid request body", { problems });
-    Object.assign(site.node("w2").services.apply, { apply });
-    expect(await refuse("--grow")).toContain("upgrade it first: cctl upgrade w2 BUNDLE");
-  });
-
   test("refuses to leave out a worker that is in the cluster", async () => {
     site.write(ALL.slice(0, -1), GROWN);
     await succeed(site.followHint(await refuse("--grow")));

@@ -2,7 +2,6 @@
 import { afterAll, afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
-import type { NodeAnswer } from "../../api/wire.ts";
 import type { PinnedNode } from "../../cctl/store/pins.ts";
 import { listRecoveryKeys } from "../../cctl/store/recovery-keys.ts";
 import { putReleasedFiles } from "../released/fixtures.ts";
@@ -68,18 +67,6 @@ async function create(
   return out;
 }
 
-/** Makes nodes report their status as 8d5b85a8 did. */
-function downgrade(...numbers: readonly number[]): void {
-  for (const { status } of numbers.map((number) => nodeOf(number).services)) {
-    const read = status.node.bind(status);
-    const readOld = async (): Promise<NodeAnswer> => {
-      const { clusterID: _id, macAddresses: _macs, ...rest } = await read();
-      return rest;
-    };
-    Object.assign(status, { node: readOld, recent: readOld });
-  }
-}
-
 const readStore = () =>
   ["config.yaml", "clusters/shop.json", "clusters/shop@2.json"].map((name) => site.operator.text(`${STORE}/${name}`));
 
@@ -98,10 +85,9 @@ async function expectAllCommandsRefuse(path: string, reason: RegExp, numbers: re
   expect(await snapshot()).toEqual(before);
 }
 
-describe.each(["current", "older"])("with %s nodes, every command refuses a file that has", (release) => {
+describe("every command refuses a file that has", () => {
   beforeEach(async () => {
     await create("a.yaml", "shop", [11, 21]);
-    if (release === "older") downgrade(11, 21);
   });
 
   test("the same names, but other addresses or MAC addresses", async () => {
@@ -125,8 +111,7 @@ describe.each(["current", "older"])("with %s nodes, every command refuses a file
   test("the worker of another cluster of the same name", async () => {
     await create("b.yaml", "shop", [12, 22]);
     writeFile("b.yaml", "shop", [12, 21].map(at));
-    const reason =
-      release === "older" ? /w1 .* another cluster of the same name/ : /w1 .* and c1 .* different clusters/;
+    const reason = /w1 .* and c1 .* different clusters/;
     await expectAllCommandsRefuse("b.yaml", reason, [12, 21]);
   });
 });
@@ -277,10 +262,9 @@ test("a new machine that turns out to be the wrong one gets no name", async () =
   expect(await listPins()).toEqual([{ address: node.address, fingerprint: node.fingerprint }]);
 });
 
-test("the store and the files of 8d5b85a8 work unedited, with nodes of that release", async () => {
+test("the store and the files of 8d5b85a8 work unedited", async () => {
   await create("shop.yaml", "shop, endpoint: 10.0.0.50", [11, 21, 22]);
   await create("depot.yaml", "depot", [13, 23]);
-  downgrade(11, 21, 22, 13, 23);
   putReleasedFiles(site.operator, releasedStore, ({ address }) => nodeOf(hostsIn(address)[0] ?? 0));
   await run("pki issue --name bob --role admin --to /bob");
   for (const [name, numbers] of Object.entries({ shop: [11, 21, 22], depot: [13, 23] })) {

@@ -201,7 +201,7 @@ describe("--replace", () => {
     expect(site.log).toEqual(["join w1"]);
   });
 
-  describe("with an older controller, which does not report the machine of a Node,", () => {
+  describe("for a Node whose machine is unknown", () => {
     async function putNewWorkerAt(number: number): Promise<void> {
       await create(["c1", "w1"]);
       delete site.kubernetesNodes.get("w1")?.machineID;
@@ -210,27 +210,17 @@ describe("--replace", () => {
       site.write(["c1", "w1"]);
     }
 
-    test("is needed for a worker at another address", async () => {
-      await putNewWorkerAt(23);
-      await follow(await refuse());
-      expect(site.log).toEqual(["delete w1", "join w1"]);
-    });
-
-    test("is not needed for a worker at the same address", async () => {
-      await putNewWorkerAt(21);
-      await apply();
-      expect(site.log).toEqual(["join w1"]);
-    });
-
-    test("is offered once the worker's first boot has found its name taken", async () => {
+    test.each([
+      ["by its code", { errorCode: "name-taken" }],
+      ["by the text of 0.2.2", { error: ["a node named 'w1' already exists in the cluster: machine 1, not ready"] }],
+    ])("is offered once the worker's first boot has found its name taken, %s", async (_, failure) => {
       await putNewWorkerAt(21);
       const { status } = site.node("w1").services;
       const read = status.node.bind(status);
       const readFailed = async (): Promise<NodeAnswer> => {
         const node = await read();
         if (node.setup === undefined || !site.kubernetesNodes.has("w1")) return node;
-        const error = ["a node named 'w1' already exists in the cluster: machine 1, not ready"];
-        return { ...node, setup: { ...node.setup, state: "failed", error } };
+        return { ...node, setup: { ...node.setup, state: "failed", ...failure } };
       };
       Object.assign(status, { node: readFailed, recent: readFailed });
       await follow(await refuse());

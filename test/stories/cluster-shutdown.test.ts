@@ -4,7 +4,6 @@ import { ok } from "../../lib/core/result.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
-import { startScriptedNode } from "../support/scripted-node.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 import {
   NEW_STORY_RELEASE,
@@ -236,20 +235,6 @@ describe("cluster shutdown with volumes", () => {
       warnings: [expect.stringMatching(/c3 failed to release.*cctl logs 127\.[\d.:]+ /)],
     });
     expect(poweredOff.length).toBe(5);
-  });
-
-  test("warns about a node of an older release, and shuts it down", async () => {
-    const old = await startScriptedNode(({ path }) => {
-      if (path === "/v1/lifecycle/shutdown") old.close();
-      return path.includes("volumes")
-        ? { status: 404, body: { error: "there is no such route" } }
-        : { body: { hostname: "old", role: "worker", cluster: "shop", health: { checks: [] }, config: {} } };
-    });
-    await cctl(`trust ${old.address} --fingerprint ${old.fingerprint} --name old`);
-    writeClusterFile({ more: `  - { name: old, role: worker, address: "${old.address}" }\n` });
-    const result = await cctl(`${SHUTDOWN} --yes -o json`);
-    expect(result.err).toContain("old runs an older release");
-    expect([result.status, outcomesOf(result).at(-1), listReleasing()]).toEqual([0, "old stopped", NAMES]);
   });
 
   test("powers off nothing if a release never finishes", async () => {

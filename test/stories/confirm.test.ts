@@ -73,20 +73,20 @@ test("an api change needs --confirm-within, and a new CA is confirmed with its o
   story.check("new-ca");
 });
 
-test("ca rotate proves the new CA, and its first connection ends trust in the old one", async () => {
+test("pki rotate-ca proves the new CA, and its first connection ends trust in the old one", async () => {
   const text = `${base}api: { enabled: true, insecure: true } # bench\n`;
   node.bootstrap(text);
-  await story.type("ca rotate node1 --to new");
+  await story.type("pki rotate-ca node1 --to new");
   await story.type("pki init --dir new");
-  const declined = await story.type("ca rotate node1 --to new", { answers: ["n"] });
+  const declined = await story.type("pki rotate-ca node1 --to new", { answers: ["n"] });
   expect([declined.status, recorded()]).toEqual([1, text]);
-  expect((await story.type("ca rotate node1 --to new", { answers: ["y"] })).status).toBe(0);
+  expect((await story.type("pki rotate-ca node1 --to new", { answers: ["y"] })).status).toBe(0);
   expect(node.state.claim.get()?.operatorCA).toBe(operator.text("new/operator-ca.pem") ?? "");
   expect(node.machine.text("/etc/corium/config.yaml")).toBe(recorded() ?? "");
   expect(recorded()).toContain("# bench");
   expect((await story.type("health node1")).status).toBe(4);
   expect((await story.type("health node1 --dir new")).status).toBe(0);
-  const again = await story.type("ca rotate node1 --to new --yes --dir new");
+  const again = await story.type("pki rotate-ca node1 --to new --yes --dir new");
   expect([again.status, again.err.includes("already trusts that operator CA")]).toEqual([1, true]);
   story.check("ca-rotate");
 });

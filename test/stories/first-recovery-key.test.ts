@@ -72,7 +72,7 @@ describe("a live system", () => {
 
   test("gets a key from recovery-key, for a document that it already has", async () => {
     await enroll(node, "--name c1");
-    expect((await site.cctl("recovery-key c1")).err).toMatch(NOTICE);
+    expect((await site.cctl("luks recovery-system c1")).err).toMatch(NOTICE);
     expect(storedKeys()).toEqual([heldKey()]);
   });
 

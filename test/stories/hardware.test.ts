@@ -6,7 +6,6 @@ import { ok } from "../../lib/core/result.ts";
 import { HARDWARE_REPORT_PATH, HARDWARE_UNIT, requestHardwareReport } from "../../supervisor/hardware/request.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type CctlResult, runCctl } from "../support/run-cctl.ts";
-import { enrollScriptedNode } from "../support/scripted-apply.ts";
 import { unpackTar } from "../support/unpack-tar.ts";
 import { startStoryNode, type StoryNode } from "./story-node.ts";
 
@@ -109,11 +108,4 @@ test.each([
 test("refuses anything but one node", async () => {
   for (const argv of [[], ["n1", "n2"], ["n1", "--watch"], ["n1", "--check"], ["--file", "cluster.yaml"]])
     expect((await cctl("status", "--hardware", ...argv)).status).toBe(2);
-});
-
-test("says that an older node has no report", async () => {
-  const older = await enrollScriptedNode(() => ({ status: 404, body: { error: "not found" } }));
-  const { err } = await runCctl(older.host, ["status", "node1", "--hardware"]);
-  older.node.close();
-  expect(err).toContain("runs an older release that has no hardware report");
 });

@@ -2,7 +2,6 @@
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { openCctlStore } from "../../cctl/store/store.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import { ok } from "../../lib/core/result.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { runCctl } from "../support/run-cctl.ts";
 import { type EncryptedNode, startEncryptedNode } from "./encrypted-node.ts";
@@ -40,7 +39,7 @@ beforeEach(async () => {
   advisedPath = /Back up [^/]*(\/\S*\w)/.exec(await succeed("pki init"))?.[1] ?? "no advice";
   firstBackup = copyToNewComputer(advisedPath);
   await succeed(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name shop`);
-  await succeed("recovery-key shop");
+  await succeed("luks recovery-system shop");
 });
 afterEach(() => node.close());
 
@@ -49,7 +48,7 @@ describe("the backup that cctl advises", () => {
     operator = copyToNewComputer(advisedPath);
     await succeed("pki issue");
     await node.lock();
-    await succeed("unlock shop --yes");
+    await succeed("luks unlock-system shop --yes");
   });
 
   test("gives access to a node that was added later, by following the hints", async () => {
@@ -57,7 +56,7 @@ describe("the backup that cctl advises", () => {
     expect((await cctl(`status ${node.address}`)).err).toContain("cctl trust");
     await succeed(`trust ${node.address} --fingerprint ${node.fingerprint} --name shop`);
     expect(await succeed("status shop")).toMatch(new RegExp(`${NOT_STORED}.*\n.*cctl luks recovery-system shop`));
-    await succeed("recovery-key shop --yes");
+    await succeed("luks recovery-system shop --yes");
     expect(await succeed("status shop")).not.toContain(NOT_STORED);
   });
 });
@@ -97,13 +96,13 @@ describe("if another site has a node of the same name", () => {
     await openCctlStore(operator.files, STORE).pin(namesake, operator.clock);
   });
 
-  test.each(["unlock", "trust"])("cctl %s suggests a command that works", async (command) => {
+  test.each(["luks unlock-system", "trust"])("cctl %s suggests a command that works", async (command) => {
     await runHint(await succeed(`${command} ${node.address}`));
   });
 
   test("a locked node is named by its address", async () => {
     await node.lock();
-    expect(await succeed(`unlock ${node.address} --yes`)).not.toMatch(/\bshop (accepted|is|has)/);
+    expect(await succeed(`luks unlock-system ${node.address} --yes`)).not.toMatch(/\bshop (accepted|is|has)/);
   });
 });
 
@@ -111,7 +110,7 @@ describe("cctl status", () => {
   test("warns on standard error once a colleague has replaced the key", async () => {
     expect((await cctl("status")).err).toBe("");
     await succeed("pki issue --role admin --to /bob");
-    await succeed("recovery-key shop --yes --dir /bob");
+    await succeed("luks recovery-system shop --yes --dir /bob");
     expect(await cctl("status -o json")).toMatchObject({ status: 0, err: expect.stringContaining(NOT_STORED) });
     expect((await cctl("status --dir /bob")).err).toBe("");
   });
@@ -123,18 +122,10 @@ describe("cctl status", () => {
     const command = /`cctl (luks recovery-system .*)`/.exec(await succeed(`status ${node.address}`))?.[1];
     await succeed(`${command} --yes`);
   });
-
-  test("warns about an older node only if the store has no key for it", async () => {
-    const status = { unlockedBy: "tpm", isBoundToTpm: true, recoveryKey: "present", isSecureBoot: true };
-    Object.assign(node.services.encryption ?? {}, { status: async () => ok(status) });
-    expect((await cctl("status")).err).toBe("");
-    for (const path of listFiles(`${STORE}/recovery-keys/`)) operator.drop(path);
-    expect((await cctl("status")).err).toContain(NOT_STORED);
-  });
 });
 
 describe("cctl pki rotate-ca", () => {
-  const ROTATE = "ca rotate --to /new --yes";
+  const ROTATE = "pki rotate-ca --to /new --yes";
   beforeEach(async () => {
     node.bootstrap("role: single\nnode: { name: shop }\n");
     await succeed("pki init --dir /new");
@@ -147,7 +138,7 @@ describe("cctl pki rotate-ca", () => {
     for (const name of names)
       expect([operator.text(`/new/${name}`), operator.node(`/new/${name}`)?.mode]).toEqual([name, 0o600]);
     await node.lock();
-    await succeed("unlock shop --yes --dir /new");
+    await succeed("luks unlock-system shop --yes --dir /new");
   });
 
   test("keeps both of two different files", async () => {
@@ -160,7 +151,7 @@ describe("cctl pki rotate-ca", () => {
 
   test("does not bring back a key that the new store has replaced", async () => {
     await succeed(ROTATE);
-    await succeed("recovery-key shop --yes --dir /new");
+    await succeed("luks recovery-system shop --yes --dir /new");
     const before = listFiles("/new/");
     await succeed(ROTATE);
     expect(listFiles("/new/")).toEqual(before);

@@ -1,5 +1,5 @@
 /** Tests issuing and revoking kubeconfigs through cctl. test/kubernetes shows that an API server then refuses them. */
-import { asChecks } from "../support/health-checks.ts";
+import { asChecksWithFixes } from "../support/health-checks.ts";
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { formatGrantSubject } from "../../k0s/access/model.ts";
 import { fail } from "../../lib/core/app-error.ts";
@@ -105,11 +105,11 @@ test("revokes an operator while Kubernetes is down, and catches up when it is ba
 
   grants.failing = "writes";
   await watch.round();
-  expect(asChecks(watch.healthProblems())[0]?.message).toMatch(/still work: \w+ \(bob\); /);
+  expect(asChecksWithFixes(watch.healthProblems())[0]?.message).toMatch(/still work: \w+ \(bob\); /);
   expect(await run("access kubeconfig list c1")).toMatch(/bob .* revoking/);
   grants.failing = undefined;
   await watch.round();
-  expect([listUsers(), asChecks(watch.healthProblems())]).toEqual([["eve"], []]);
+  expect([listUsers(), asChecksWithFixes(watch.healthProblems())]).toEqual([["eve"], []]);
 
   grants.records = backup;
   await watch.round();

@@ -1,7 +1,6 @@
 /** Tests that `cctl apply` changes the labels and taints of a Node in service, on in-memory nodes with a fake k0s. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { startLabelHistory } from "../../apply/labels/own-node.ts";
-import { applyRefusal } from "../../apply/service/model.ts";
 import { formatLabels, formatTaint, TAINTS_DIGEST_LABEL } from "../../k0s/labels/model.ts";
 import { createLabelsWatcher } from "../../supervisor/cluster/labels-watch.ts";
 import { k0sError } from "../support/fake-k0s.ts";
@@ -195,19 +194,6 @@ describe("a worker", () => {
     expect((await apply("w1", NEW, "--controller c1")).err).toContain("is not known to be in the cluster of w1");
     expect(site.documentOf("w1")?.node.labels["pool"]).toBe("a");
   });
-});
-
-test("a node of an older release, which refuses the fields, is told to upgrade instead of to reset", async () => {
-  await start("c1");
-  const refused = { fields: [{ path: "node.labels", class: "immutable" as const }], removed: [] };
-  site.node("c1").services.apply.apply = async () =>
-    applyRefusal(409, "immutable", "requires `cctl reset`", { refused });
-  const { err } = await apply("c1", NEW);
-  expect(err).not.toContain("reset");
-  const hinted = /upgrade it first: cctl (upgrade c1 BUNDLE)$/m.exec(err)?.[1] ?? "";
-  const followed = await site.cctl(hinted.replace("BUNDLE", "https://releases.example/corium.raucb"));
-  // The command gets as far as the node, which runs in memory.
-  expect(followed.err).toContain("c1: this system did not boot from an installed disk");
 });
 
 describe("a machine that was reset and joins under its old Node", () => {

@@ -82,10 +82,3 @@ test("another site's controller at a member's address is not told to update its 
   expect((await cctl("cluster move n1 --yes")).err).toContain("no other controller of this cluster");
   expect(other.state.events.last().map(({ kind }) => kind)).not.toContain("moved");
 });
-
-test("a node of an earlier release is told to upgrade, not to reset", async () => {
-  const error = "nothing was changed: reset the node (its data disks are kept) and rejoin it at the new address";
-  moved.services.apply.apply = async () => ({ kind: "refused", status: 409, body: { error, reason: "cannot-move" } });
-  const { err } = await cctl("cluster move n1 --dry-run");
-  expect([err.includes("cctl upgrade n1"), err.includes("reset")]).toEqual([true, false]);
-});

@@ -2,12 +2,10 @@
 import { expect, test } from "bun:test";
 import type { NetworkAnswer } from "../../api/network.ts";
 import { buildInterfaceSections } from "../../cctl/ui/views/network.ts";
-import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { fakeNetwork } from "../support/fake-network.ts";
 import { runCctl } from "../support/run-cctl.ts";
-import { enrollScriptedNode } from "../support/scripted-apply.ts";
 import { startStoryNode } from "./story-node.ts";
 
 test("cctl and the web UI show the same facts", async () => {
@@ -23,12 +21,4 @@ test("cctl and the web UI show the same facts", async () => {
   const sections = JSON.stringify(buildInterfaceSections(ok(JSON.parse(json) as NetworkAnswer)));
   for (const shown of [text, sections])
     expect(shown).toMatch(/52:54:00:00:00:01.*192.0.2.50\/24 \(dynamic\).*no carrier.*192.0.2.1 responds on eno1/s);
-});
-
-test("both say that an older node needs an upgrade", async () => {
-  const older = await enrollScriptedNode(() => ({ status: 404, body: { error: "not found" } }));
-  const { err } = await runCctl(older.host, ["status", "node1", "--network"]);
-  older.node.close();
-  expect(err).toContain("runs an older release that has no network report");
-  expect(JSON.stringify(buildInterfaceSections(fail("http-404", "not found")))).toContain("Upgrade this node");
 });

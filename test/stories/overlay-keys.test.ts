@@ -109,7 +109,7 @@ beforeEach(async () => {
 afterEach(() => Promise.all(NAMES.map((name) => nodes[name].close())));
 
 test("the hub generates a new key that never leaves it, and both spokes get the public key", async () => {
-  const result = await cctl("cluster private-key hub a b --yes");
+  const result = await cctl("peer private-key hub a b --yes");
   expect([result.status, phases(), links()]).toEqual([0, ["succeeded", "succeeded", "succeeded"], [true, true]]);
   const { key } = interfaces.hub;
   expect(key).not.toBe(KEYS.hub);
@@ -120,7 +120,7 @@ test("the hub generates a new key that never leaves it, and both spokes get the 
 });
 
 test.each(["a", "b"] as const)("spoke %s gets the supplied key, in its document or its key file", async (name) => {
-  const result = await cctl(`cluster private-key ${name} hub --file new.key --yes`);
+  const result = await cctl(`peer private-key ${name} hub --file new.key --yes`);
   expect([result.status, interfaces[name].key, links()]).toEqual([0, NEW, [true, true]]);
   const { machine } = nodes[name];
   expect(machine.text(name === "a" ? "/etc/corium/config.yaml" : KEY_FILE)).toContain(NEW);
@@ -128,7 +128,7 @@ test.each(["a", "b"] as const)("spoke %s gets the supplied key, in its document 
 });
 
 test("rotates the preshared key of two nodes without affecting the third", async () => {
-  const result = await cctl("cluster preshared-key hub a --file new.key --yes");
+  const result = await cctl("peer preshared-key hub a --file new.key --yes");
   expect([result.status, links(), phases()]).toEqual([0, [true, true], ["succeeded", "succeeded", undefined]]);
   expect([...interfaces.hub.peers.values()]).toEqual([
     { shared: "(none)", atMs: 0 },
@@ -140,7 +140,7 @@ test("rotates the preshared key of two nodes without affecting the third", async
 
 test("without a handshake all nodes roll back, including the hub's generated key", async () => {
   blocksNewHandshakes = true;
-  const result = await cctl("cluster private-key hub a b --yes");
+  const result = await cctl("peer private-key hub a b --yes");
   expect(result.err).toContain("did not complete a WireGuard handshake with the new key");
   blocksNewHandshakes = false;
   expect([result.status, phases(), links()]).toEqual([1, ["cancelled", "cancelled", "cancelled"], [true, true]]);
@@ -157,7 +157,7 @@ test.each([
   ["private-key a hub", "--file FILE is required"],
   ["preshared-key hub b --file new.key", "not a supplied secret that the node uses"],
 ])("%s changes nothing", async (line, message) => {
-  expect((await cctl(`cluster ${line} --yes`)).err).toContain(message);
+  expect((await cctl(`peer ${line} --yes`)).err).toContain(message);
   expect(phases()).toEqual([undefined, undefined, undefined]);
 });
 
@@ -177,7 +177,7 @@ test("refuses to rotate a preshared key whose file another peer also uses", asyn
   const from = ", presharedKeyFrom: { file: /etc/corium/secrets/psk }";
   const overlay = `{ name: wg0, address: 10.9.0.1/24, generateKey: true, peers: [${peer("a", from)}, ${peer("b", from)}] }`;
   nodes.hub.bootstrap(`role: single\nnode: { name: hub }\nwireguard: [${overlay}]\n`, { secretOf: () => SHARED });
-  const result = await cctl("cluster preshared-key hub a --file new.key --yes");
+  const result = await cctl("peer preshared-key hub a --file new.key --yes");
   expect(result.err).toContain("is also the source of wireguard[wg0].peers[1].presharedKeyFrom");
   expect(phases()).toEqual([undefined, undefined, undefined]);
 });

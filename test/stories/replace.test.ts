@@ -93,11 +93,7 @@ test("removes no node if the new one's first boot would refuse its document", as
   expect(removed).toEqual([]);
 });
 
-test.each(["this", "an older"])("reports a failed join on %s release, and resumes it", async (release) => {
-  const { status } = site.node("n4").services;
-  const read = status.node.bind(status);
-  const withoutSetup = async () => ({ ...(await read()), setup: undefined });
-  if (release !== "this") Object.assign(status, { node: withoutSetup, recent: withoutSetup });
+test("reports a failed join, and resumes it", async () => {
   doesJoinFail = true;
   const failed = await site.cctl(REPLACE);
   expect(failed.err).toMatch(/n3 was removed from the cluster.*no route/s);

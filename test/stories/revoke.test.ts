@@ -153,31 +153,6 @@ test("bad input revokes nothing", async () => {
   expect([(await fleet.type("pki revoke bob --yes")).status, fleet.operator.text(LEDGER)]).toEqual([1, "{"]);
 });
 
-test("reports a node of an older release as unprotected, keeps working with it, and notifies it after its upgrade", async () => {
-  let revoke: object = { status: 404, body: { error: "there is no such route" } };
-  const old = await startScriptedNode(({ path }) => (path === "/v1/ca/revoke" ? revoke : { body: { operations: [] } }));
-  await fleet.type(`trust ${old.address} --fingerprint ${old.fingerprint} --name old`);
-  const result = await fleet.type("pki revoke bob --yes");
-  expect([result.status, result.out]).toEqual([
-    1,
-    expect.stringContaining("NOT notified: the node's release does not support certificate revocation"),
-  ]);
-  const listing = await fleet.type("operations old -o json");
-  expect([listing.status, JSON.parse(listing.out), listing.err]).toEqual([
-    0,
-    { operations: [] },
-    expect.stringContaining("failed to notify old"),
-  ]);
-  // Simulate a live system, which may install itself without the revocation.
-  revoke = { body: { added: 1, ended: 0, kept: false } };
-  await fleet.type("operations old");
-  expect((await fleet.type("pki show")).out).toContain("has not been notified");
-  revoke = { body: { added: 1, ended: 0, kept: true } };
-  await fleet.type("operations old");
-  expect((await fleet.type("pki show")).out).toContain("all known nodes have received the revocations");
-  old.close();
-});
-
 test("a node that has moved counts once, at whichever address it responds", async () => {
   const [n1] = fleet.nodes;
   await fleet.type(`trust ${n1.node.address}`);

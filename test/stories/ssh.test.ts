@@ -9,7 +9,6 @@ import {
 } from "../../config/edit/ssh-keys.ts";
 import { SSH_KEYS_FILE } from "../../render/host-files.ts";
 import { SSH_UNIT } from "../../provision/parts/set-services.ts";
-import { startScriptedNode } from "../support/scripted-node.ts";
 import { fleetDocumentOf, type StoryFleet, startStoryFleet } from "./fleet.ts";
 import { activeFakeUnit } from "./story-node.ts";
 
@@ -121,30 +120,6 @@ test("bad input changes nothing, and a private key is never printed", async () =
     expect(result.all).not.toContain("c2VjcmV0");
   }
   expect(recorded()).toBe(before);
-});
-
-test("reports a node whose release has no SSH as too old", async () => {
-  const unknown = {
-    severity: "error",
-    code: "unknown-key",
-    path: "access",
-    message: "no such key",
-    line: 3,
-    column: 1,
-  };
-  const old = await startScriptedNode(({ method }) =>
-    method === "POST"
-      ? { status: 400, body: { error: "not valid", reason: "invalid-document", problems: [unknown] } }
-      : { body: { operations: [], revoked: [], bootstrapped: true, document: fleetDocumentOf("old"), etag: '"1"' } },
-  );
-  await fleet.type(`trust ${old.address} --fingerprint ${old.fingerprint} --name old`);
-  const result = await fleet.type("access ssh add n1 old --file ann.pub --yes");
-  old.close();
-  expect([result.status, result.err, isAuthorized(ANN)]).toEqual([
-    1,
-    expect.stringContaining("does not support SSH access"),
-    [false, false, false],
-  ]);
 });
 
 test("edits the keys in any YAML style of document", () => {

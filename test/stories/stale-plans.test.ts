@@ -98,14 +98,14 @@ describe("enroll with a document", () => {
 describe("recovery-key from two stores", () => {
   test("replaces the key that a live system holds only with --replace-held", async () => {
     const node = await bootLive();
-    await site.cctl("recovery-key c1");
-    const refused = await site.cctl("recovery-key c1 --yes", BOB);
+    await site.cctl("luks recovery-system c1");
+    const refused = await site.cctl("luks recovery-system c1 --yes", BOB);
     expect([refused.status, refused.err]).toEqual([
       1,
       expect.stringContaining("cctl luks recovery-system c1 --replace-held"),
     ]);
     expect([keysOf("ann"), keysOf("bob"), refused.err.includes("KEEP")]).toEqual([[node.heldKey()], [], false]);
-    expect((await site.cctl("recovery-key c1 --replace-held", BOB)).status).toBe(0);
+    expect((await site.cctl("luks recovery-system c1 --replace-held", BOB)).status).toBe(0);
     expect(keysOf("bob")).toEqual([node.heldKey()]);
   });
 
@@ -113,15 +113,15 @@ describe("recovery-key from two stores", () => {
     const node = await startEncryptedNode();
     try {
       await claim(node);
-      await site.cctl("recovery-key c1");
+      await site.cctl("luks recovery-system c1");
       const before = keysOf("ann");
       const refused = await site.cctl(
-        "recovery-key c1",
-        agreeAfter(() => site.cctl("recovery-key c1 --yes", BOB)),
+        "luks recovery-system c1",
+        agreeAfter(() => site.cctl("luks recovery-system c1 --yes", BOB)),
       );
       expect(refused).toMatchObject({ status: 1, err: expect.stringContaining("in the meantime") });
       expect([keysOf("ann"), keysOf("bob")]).toEqual([before, [...node.validKeys()]]);
-      expect((await site.cctl("recovery-key c1 --yes")).status).toBe(0);
+      expect((await site.cctl("luks recovery-system c1 --yes")).status).toBe(0);
     } finally {
       await node.close();
     }

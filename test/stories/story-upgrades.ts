@@ -54,7 +54,7 @@ export interface FakeSlots {
 
 export function installFakeSlots({ services, state }: StoryNode): FakeSlots {
   const slots: FakeSlots = {
-    is: { running: OLD_STORY_RELEASE, failed: [], snapshots: [] },
+    is: { architecture: "amd64", running: OLD_STORY_RELEASE, failed: [], snapshots: [] },
     onTrial: () => undefined,
     download: NEW_STORY_RELEASE,
     told: [],
@@ -116,13 +116,14 @@ export function installFakeSlots({ services, state }: StoryNode): FakeSlots {
         slots.backedUpFor = request.backupRecipients ?? [];
       const { version, digest, k0sVersion } = to;
       const release = { version, digest, k0sVersion };
-      slots.is = { running, failed, snapshots, target: { ...release, state: "trial" } };
+      const base = { architecture: "amd64", failed, snapshots };
+      slots.is = { ...base, running, target: { ...release, state: "trial" } };
       run.report("waiting for k0s to respond");
       const reason = await slots.onTrial();
       slots.is =
         reason === undefined
-          ? { running: release, previous: running, failed, snapshots }
-          : { running, failed: [{ ...release, at: "2026-01-31T12:00:00Z", reason }], snapshots };
+          ? { ...base, running: release, previous: running }
+          : { ...base, running, failed: [{ ...release, at: "2026-01-31T12:00:00Z", reason }], snapshots };
       run.end(reason === undefined ? { phase: "succeeded" } : { phase: "rolled-back", failureReason: reason });
     });
   };

@@ -223,7 +223,7 @@ test("three faulty sites of fifty are visible without scrolling, on a desktop an
   shops.change(22, "pos-2", { health, storage, config });
   const problem = "the last run failed at 2026-01-31T03:00:00Z: no space left on device";
   shops.change(36, "pos-1", {
-    health: { ...health, checks: [{ name: "backup", ok: false, message: problem }] },
+    health: { ...health, checks: [{ name: "backup", code: "backup-failed", ok: false, message: problem }] },
     backup: { schedule: "daily", problem },
   });
   shops.powerOff(47);

@@ -40,7 +40,7 @@ beforeEach(async () => {
   operator = fakeHost({ nowMs: Date.now() });
   await cctl("pki init");
   await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name shop`);
-  await cctl("recovery-key shop");
+  await cctl("luks recovery-system shop");
   [firstKey = ""] = node.validKeys();
 });
 afterEach(async () => {
@@ -51,15 +51,15 @@ afterEach(async () => {
 describe("cctl luks unlock-system", () => {
   test("unlocks the node with the stored key, binds it with consent, and replaces the key", async () => {
     const story = createTranscript(operator, node);
-    await story.type("unlock shop");
+    await story.type("luks unlock-system shop");
     await node.lock();
     story.note("the node reboots after a firmware update");
     await story.type("status shop");
-    await story.type("unlock shop");
-    await story.type("unlock shop", { answers: ["n"] });
+    await story.type("luks unlock-system shop");
+    await story.type("luks unlock-system shop", { answers: ["n"] });
     expect(node.journal).toEqual([]);
-    await story.type("unlock shop", { answers: ["y", "y"] });
-    await story.type("recovery-key shop", { answers: ["y"] });
+    await story.type("luks unlock-system shop", { answers: ["y", "y"] });
+    await story.type("luks recovery-system shop", { answers: ["y"] });
     story.check("unlocking");
     expect(story.raw()).not.toMatch(ANY_KEY);
     expect(node.validKeys()).not.toContain(firstKey);
@@ -69,36 +69,38 @@ describe("cctl luks unlock-system", () => {
 
   test("--yes does not bind the node to the TPM, and --bind-tpm does", async () => {
     await node.lock();
-    expect(JSON.parse((await cctl("unlock shop --yes -o json", { answers: ["y"] })).out)).toEqual({
+    expect(JSON.parse((await cctl("luks unlock-system shop --yes -o json", { answers: ["y"] })).out)).toEqual({
       wasLocked: true,
       isBoundToTpm: false,
       recoveryKeyFile: keyPaths()[0],
     });
     expect((await cctl("status shop")).out).toContain("run cctl luks unlock-system shop --bind-tpm");
     await node.lock();
-    expect((await cctl("unlock shop --yes --bind-tpm")).out).toContain("the TPM will unlock shop at its next boot");
+    expect((await cctl("luks unlock-system shop --yes --bind-tpm")).out).toContain(
+      "the TPM will unlock shop at its next boot",
+    );
     expect(storedKeys()).toEqual(node.validKeys());
   });
 
   test("a failure to bind is reported, and the node is unlocked and gets a new key anyway", async () => {
     await node.lock();
     node.hooks.beforeCommand = (line) => line.includes("--tpm2-device=auto") && "fail";
-    const result = await cctl("unlock shop --yes --bind-tpm");
+    const result = await cctl("luks unlock-system shop --yes --bind-tpm");
     expect(result).toMatchObject({ status: 1, err: expect.stringContaining("failed to bind the state partition") });
     expect([node.isLocked(), node.validKeys().includes(firstKey)]).toEqual([false, false]);
   });
 
   test("a wrong key changes nothing, and a mistyped one is not even sent", async () => {
     await node.lock();
-    const mistyped = await cctl("unlock shop --yes --key-file -", { stdin: `a${firstKey.slice(1)}` });
+    const mistyped = await cctl("luks unlock-system shop --yes --key-file -", { stdin: `a${firstKey.slice(1)}` });
     expect(mistyped.err).toContain("character 1 of group 1 of the recovery key is invalid");
-    expect((await cctl(`unlock shop --yes --key-file ${firstKey}`)).err).toContain("not the key itself");
+    expect((await cctl(`luks unlock-system shop --yes --key-file ${firstKey}`)).err).toContain("not the key itself");
     for (const argument of [firstKey, keyPaths()[0]]) {
-      const confused = await cctl(`unlock shop --yes --key ${argument}`);
+      const confused = await cctl(`luks unlock-system shop --yes --key ${argument}`);
       expect(confused).toMatchObject({ status: 2, err: expect.stringContaining("pass it with --key-file") });
     }
     expect(node.journal).toEqual([]);
-    const wrong = await cctl("unlock shop --yes --key-file -", { stdin: OTHER_KEY });
+    const wrong = await cctl("luks unlock-system shop --yes --key-file -", { stdin: OTHER_KEY });
     expect(wrong).toMatchObject({ status: 1, err: expect.stringContaining("does not unlock the state partition") });
     expect([node.isLocked(), storedKeys()]).toEqual([true, [firstKey]]);
   });
@@ -106,8 +108,10 @@ describe("cctl luks unlock-system", () => {
   test("without a stored key it prompts, and asks again after a mistyped or wrong key", async () => {
     await node.lock();
     loseStoredKeys();
-    expect((await cctl("unlock shop --yes")).err).toContain("no recovery key was found for shop");
-    const result = await cctl("unlock shop --yes", { answers: [firstKey.slice(1), OTHER_KEY, firstKey.toUpperCase()] });
+    expect((await cctl("luks unlock-system shop --yes")).err).toContain("no recovery key was found for shop");
+    const result = await cctl("luks unlock-system shop --yes", {
+      answers: [firstKey.slice(1), OTHER_KEY, firstKey.toUpperCase()],
+    });
     expect(result).toMatchObject({ status: 0, err: expect.stringContaining("has 63 characters instead of 64") });
     expect(storedKeys()).toEqual(node.validKeys());
   });
@@ -118,13 +122,13 @@ describe("cctl luks unlock-system", () => {
     node.bootstrap(
       `role: single\nbackup: { enabled: true, recipients: ${JSON.stringify(recipients.ok && recipients.value)} }\n`,
     );
-    await cctl("recovery-key shop --yes");
+    await cctl("luks recovery-system shop --yes");
     loseStoredKeys();
     await node.lock();
     operator.put(`${STORE}/backups.key`, (await generateAgeIdentity()).reveal(), { mode: 0o600 });
-    expect((await cctl("unlock shop --yes")).err).toContain("the age file was not encrypted for this key");
+    expect((await cctl("luks unlock-system shop --yes")).err).toContain("the age file was not encrypted for this key");
     operator.put("/safe/age.key", ageKey.reveal());
-    expect((await cctl("unlock shop --yes --key /safe/age.key")).status).toBe(0);
+    expect((await cctl("luks unlock-system shop --yes --key /safe/age.key")).status).toBe(0);
     expect(storedKeys()).toEqual(node.validKeys());
   });
 
@@ -132,7 +136,7 @@ describe("cctl luks unlock-system", () => {
     await cctl("rename shop store");
     await node.lock();
     const address = await node.addAddress();
-    const result = await cctl(`unlock ${address} --yes`);
+    const result = await cctl(`luks unlock-system ${address} --yes`);
     expect(result).toMatchObject({ status: 0, err: expect.stringContaining(`store has moved from ${node.address}`) });
     expect(storedKeys()).toEqual(node.validKeys());
   });
@@ -153,7 +157,10 @@ describe("cctl luks unlock-system", () => {
         nodeCertificate: chooseCertificate(api.nodeCertificate),
         signature: signUnlockIdentity(fingerprintOfPem(api.certificate) ?? "", forger.privateKey),
       }));
-      expect(await cctl("unlock shop --yes")).toMatchObject({ status: 1, err: expect.stringContaining(message) });
+      expect(await cctl("luks unlock-system shop --yes")).toMatchObject({
+        status: 1,
+        err: expect.stringContaining(message),
+      });
     }
     expect(node.journal).toEqual([]);
   });
@@ -161,7 +168,7 @@ describe("cctl luks unlock-system", () => {
   test("an operator without the admin role is refused", async () => {
     await cctl("pki issue --name bob --role operator --to /bob");
     await node.lock();
-    const result = await cctl("unlock shop --yes --dir /bob --key-file -", { stdin: firstKey });
+    const result = await cctl("luks unlock-system shop --yes --dir /bob --key-file -", { stdin: firstKey });
     expect(result).toMatchObject({ status: 4, err: expect.stringContaining("requires the role admin") });
     expect(node.isLocked()).toBe(true);
   });
@@ -170,9 +177,11 @@ describe("cctl luks unlock-system", () => {
     await node.lock();
     const ctrlC = new AbortController();
     node.hooks.onResume = () => ctrlC.abort();
-    expect((await cctl("unlock shop --yes", { signal: ctrlC.signal })).err).toContain("cctl luks recovery-system shop");
+    expect((await cctl("luks unlock-system shop --yes", { signal: ctrlC.signal })).err).toContain(
+      "cctl luks recovery-system shop",
+    );
     expect((await cctl("status shop")).out).toContain("recovery key exposed: run cctl luks recovery-system shop");
-    expect((await cctl("recovery-key shop")).status).toBe(0);
+    expect((await cctl("luks recovery-system shop")).status).toBe(0);
     expect(node.validKeys()).not.toContain(firstKey);
   });
 });
@@ -182,21 +191,21 @@ describe("cctl luks recovery-system", () => {
     "keeps both keys if the replacement fails at %s, and the node can still be unlocked",
     async (step) => {
       node.hooks.beforeCommand = (line) => new RegExp(step).test(line) && "fail";
-      expect((await cctl("recovery-key shop --yes")).err).toContain("either may be valid");
+      expect((await cctl("luks recovery-system shop --yes")).err).toContain("either may be valid");
       expect(storedKeys()).toHaveLength(2);
       node.hooks.beforeCommand = () => undefined;
       await node.lock();
-      expect((await cctl("unlock shop --yes")).status).toBe(0);
+      expect((await cctl("luks unlock-system shop --yes")).status).toBe(0);
       expect(storedKeys()).toEqual(node.validKeys());
     },
   );
 
   test("sends nothing without confirmation, or if the new key cannot be saved", async () => {
-    expect((await cctl("recovery-key shop")).err).toContain("confirmation is required");
+    expect((await cctl("luks recovery-system shop")).err).toContain("confirmation is required");
     const write = operator.files.write.bind(operator.files);
     operator.files.write = async (path, ...rest) =>
       path.startsWith(KEYS) ? { ok: false, error: { code: "ENOSPC", message: "no space left" } } : write(path, ...rest);
-    expect((await cctl("recovery-key shop --yes")).err).toContain(
+    expect((await cctl("luks recovery-system shop --yes")).err).toContain(
       "failed to save the recovery key, so it was not sent",
     );
     expect([node.validKeys(), storedKeys()]).toEqual([[firstKey], [firstKey]]);

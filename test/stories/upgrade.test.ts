@@ -67,7 +67,7 @@ test("writes no slot in a dry run, if declined, or without a terminal", async ()
   expect(dry.out).toContain("cannot be rolled back: the datastore\n");
   const others = [await cctl("upgrade n1 FILE", { answers: ["n"] }), await cctl("upgrade n1 FILE")];
   expect([dry, ...others].map(({ status }) => status)).toEqual([0, 1, 1]);
-  expect(slots.is).toEqual({ running: OLD_STORY_RELEASE, failed: [], snapshots: [] });
+  expect(slots.is).toEqual({ architecture: "amd64", running: OLD_STORY_RELEASE, failed: [], snapshots: [] });
 });
 
 test("an operator can stage a release, and an admin can start it later", async () => {

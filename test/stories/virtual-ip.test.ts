@@ -18,7 +18,7 @@ const fileOf = (path: string) => (name: string) => site.node(name).machine.text(
 const phaseOf = (name: string): string | undefined => site.node(name).state.operations.list()[0]?.phase;
 const textOf = (name: string): string => site.node(name).state.baseline.get()?.document.text ?? "";
 const restarts = (): string[] => site.log.flatMap((line) => /^restart (.*)/.exec(line)?.[1] ?? []);
-const ROTATE = "cluster password n1 n2 n3 --file new.txt --yes";
+const ROTATE = "cluster vrrp-password n1 n2 n3 --file new.txt --yes";
 
 beforeEach(async () => {
   site = await startVipTestCluster(NAMES, "n1");
@@ -38,7 +38,7 @@ afterEach(async () => {
 
 describe("cctl cluster names", () => {
   test("updates each node's own document, the virtual IP holder last, and records an event", async () => {
-    const result = await site.cctl("cluster names n1 n2 n3 --add k8s.example.net --add 203.0.113.7", {
+    const result = await site.cctl("cluster sans n1 n2 n3 --add k8s.example.net --add 203.0.113.7", {
       answers: ["y"],
     });
     expect([result.status, restarts()]).toEqual([0, ["n2", "n3", "n1"]]);
@@ -50,9 +50,9 @@ describe("cctl cluster names", () => {
         message: "changed as part of a rolling cluster change: cluster.subjectAltNames",
       });
     }
-    const again = await site.cctl("cluster names n1 n2 n3 --add K8S.example.net --yes");
+    const again = await site.cctl("cluster sans n1 n2 n3 --add K8S.example.net --yes");
     expect([again.status, restarts().length]).toEqual([0, 3]);
-    await site.cctl("cluster names n1 n2 n3 --remove k8s.example.net --yes");
+    await site.cctl("cluster sans n1 n2 n3 --remove k8s.example.net --yes");
     expect(each(fileOf(STORY_K0S_CONFIG_PATH)).join()).not.toContain("k8s.example.net");
   });
 
@@ -64,14 +64,14 @@ describe("cctl cluster names", () => {
     ["n1 n2 n3 --add a.example.net", 1, "confirmation is required and there is no terminal"],
     ["n1 n2 n3 --add a.example.net --dry-run", 0, ""],
   ])("%s changes nothing", async (line, status, message) => {
-    const result = await site.cctl(`cluster names ${line}`);
+    const result = await site.cctl(`cluster sans ${line}`);
     expect(result.err).toContain(message);
     expect([result.status, each(phaseOf)]).toEqual([status, [undefined, undefined, undefined]]);
   });
 
   test("restarts no controller while another is down", async () => {
     site.controlPlane.silent = ["n3"];
-    const result = await site.cctl("cluster names n1 n2 n3 --add a.example.net --yes");
+    const result = await site.cctl("cluster sans n1 n2 n3 --add a.example.net --yes");
     expect([result.status, restarts()]).toEqual([1, []]);
     expect(result.err).toContain("no heartbeat from n3");
   });
@@ -79,7 +79,7 @@ describe("cctl cluster names", () => {
 
 describe("cctl cluster vrrp-peers", () => {
   test("adds a future controller as a peer of all, and makes no node its own peer", async () => {
-    const result = await site.cctl("cluster peers n1 n2 n3 --add 10.0.0.4 --add 10.0.0.2 --yes");
+    const result = await site.cctl("cluster vrrp-peers n1 n2 n3 --add 10.0.0.4 --add 10.0.0.2 --yes");
     expect([result.status, restarts()]).toEqual([0, ["n2", "n3", "n1"]]);
     expect(
       each((name) =>
@@ -91,7 +91,7 @@ describe("cctl cluster vrrp-peers", () => {
   });
 
   test("refuses to remove an active controller from the peers", async () => {
-    const result = await site.cctl("cluster peers n1 n2 n3 --remove 10.0.0.2 --yes");
+    const result = await site.cctl("cluster vrrp-peers n1 n2 n3 --remove 10.0.0.2 --yes");
     expect([result.status, restarts()]).toEqual([1, []]);
     expect(result.err).toContain("only after the controller has left the cluster");
   });
@@ -177,7 +177,7 @@ describe("cctl cluster vrrp-password", () => {
       site.operator.put("n1.yaml", textOf("n1").replace("name: shop", "name: shop, subjectAltNames: [a.example.net]"));
       const result = await site.cctl("apply n1 --file n1.yaml --yes");
       expect([result.status, result.out, restarts()]).toEqual([0, expect.stringContaining(message), ["n1"]]);
-      expect((await site.cctl("cluster names n1 n2 n3 --add b.example.net --yes")).status).toBe(0);
+      expect((await site.cctl("cluster sans n1 n2 n3 --add b.example.net --yes")).status).toBe(0);
       expect(site.passwordOf("n1")).toBe("old-pass");
     },
   );

@@ -79,7 +79,13 @@ export function createAutoUpgradeNode(
   };
   const upgrades: AutoUpgradeDependencies["upgrades"] = {
     status: async () =>
-      ok({ running, failed: slots.failed, snapshots: [], ...(slots.target && { target: slots.target }) }),
+      ok({
+        architecture: "amd64",
+        running,
+        failed: slots.failed,
+        snapshots: [],
+        ...(slots.target && { target: slots.target }),
+      }),
     async stage({ url = "" }) {
       const run = begin("stage");
       slots.stagedUrls.push(url);

@@ -4,3 +4,7 @@ import { toFailedCheck } from "../../api/checks/report.ts";
 
 export const asChecks = (problems: readonly HealthProblem[]): { name: string; message: string }[] =>
   problems.map(toFailedCheck).map(({ name, message = "" }) => ({ name, message }));
+
+/** Like `asChecks`, with the fix after each message, as an event has it. */
+export const asChecksWithFixes = (problems: readonly HealthProblem[]): ReturnType<typeof asChecks> =>
+  problems.map(toFailedCheck).map(({ name, message, fix }) => ({ name, message: `${message}; ${fix}` }));

@@ -3,7 +3,6 @@ import { UNLOCK_PATH } from "../../api/encryption.ts";
 import { AUTHENTICATED_ROUTES } from "../../supervisor/server/routes/all.ts";
 import { ENROLL_URL_PATH } from "../../supervisor/server/routes/enroll.ts";
 import { RESTORE_PEER_CHECK_ROUTE } from "../../supervisor/restore/peer-message.ts";
-import { withAliases } from "../../cctl/cli/command-line.ts";
 import { globalFlagSpecs } from "../../cctl/cli/context.ts";
 import { cctlCommands } from "../../cctl/command-table.ts";
 import { explainField, explainAllFields } from "../../config/explain.ts";
@@ -53,8 +52,7 @@ export function findUnknownCctlCommands(text: string): readonly string[] {
     }
     const [first] = words;
     if (first === undefined || [...offline, ...verbs, "help", "COMMAND", "X"].includes(first)) return [];
-    // A node suggests the released names, which every cctl knows.
-    const command = withAliases(cctlCommands).find((each) => each.words.every((word, at) => words[at] === word));
+    const command = cctlCommands.find((each) => each.words.every((word, at) => words[at] === word));
     if (command === undefined) return [`${whole}: no command`];
     const known = [...globalFlagSpecs, ...command.flags].flatMap(({ name, short }) => [
       `--${name}`,

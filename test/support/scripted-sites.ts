@@ -12,6 +12,8 @@ async function startMachine(cluster: string, site: number, name: string) {
   const status: NodeAnswer = {
     hostname: name,
     machineID: "",
+    macAddresses: [],
+    certificates: [],
     bootstrapped: true,
     phase: "in-service",
     role: "worker",

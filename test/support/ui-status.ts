@@ -6,6 +6,8 @@ import { ok } from "../../lib/core/result.ts";
 export const healthyNode: NodeAnswer = {
   hostname: "n1",
   machineID: "",
+  macAddresses: [],
+  certificates: [],
   bootstrapped: true,
   phase: "in-service",
   os: { name: "Debian", kernel: "6", booted: { version: "0.1.0" } },

@@ -17,7 +17,6 @@ export const CLUSTER_CHECK_KINDS = {
     graceMs: 30_000,
     apply: "always",
     area: "status",
-    hasBareMessage: true,
   },
   "etcd-not-responding": {
     name: "etcd quorum",

@@ -15,7 +15,6 @@ export const KUBERNETES_CHECK_KINDS = {
     graceMs: 0,
     apply: "always",
     area: "logs",
-    hasBareMessage: true,
   },
   "k0s-restarting": {
     name: "k0s",
@@ -27,7 +26,6 @@ export const KUBERNETES_CHECK_KINDS = {
     graceMs: 0,
     apply: "always",
     area: "logs",
-    hasBareMessage: true,
   },
   "k0s-blocked": {
     name: "k0s",
@@ -39,7 +37,6 @@ export const KUBERNETES_CHECK_KINDS = {
     graceMs: 0,
     apply: "always",
     area: "logs",
-    hasBareMessage: true,
   },
   "node-starting": {
     name: "node",
@@ -51,7 +48,6 @@ export const KUBERNETES_CHECK_KINDS = {
     graceMs: 0,
     apply: "always",
     area: "status",
-    hasBareMessage: true,
   },
   "node-not-ready": {
     name: "node",
@@ -63,7 +59,6 @@ export const KUBERNETES_CHECK_KINDS = {
     graceMs: 0,
     apply: "always",
     area: "logs",
-    hasBareMessage: true,
   },
   "node-readiness-unknown": {
     name: "node",
@@ -75,7 +70,6 @@ export const KUBERNETES_CHECK_KINDS = {
     graceMs: 0,
     apply: "always",
     area: "logs",
-    hasBareMessage: true,
   },
   "node-pressure": {
     name: "pressure",

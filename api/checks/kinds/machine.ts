@@ -17,7 +17,6 @@ export const MACHINE_CHECK_KINDS = {
     apply: "always",
     area: "logs",
     isSentence: true,
-    hasBareMessage: true,
   },
   "disk-moved": {
     name: "board",
@@ -51,7 +50,6 @@ export const MACHINE_CHECK_KINDS = {
     graceMs: 0,
     apply: "if-new",
     area: "logs",
-    hasBareMessage: true,
   },
   "report-unread": {
     name: "{subject}",
@@ -63,7 +61,6 @@ export const MACHINE_CHECK_KINDS = {
     graceMs: 0,
     apply: "never",
     area: "logs",
-    hasBareMessage: true,
   },
   "clock-suspect": {
     name: "clock",
@@ -193,7 +190,6 @@ export const MACHINE_CHECK_KINDS = {
     graceMs: 0,
     apply: "never",
     area: "volumes",
-    hasBareMessage: true,
   },
   "volumes-taken-over": {
     name: "volume-owner",

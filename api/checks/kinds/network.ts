@@ -18,7 +18,6 @@ export const NETWORK_CHECK_KINDS = {
     apply: "if-new",
     area: "logs",
     hasChangingCause: true,
-    hasBareMessage: true,
   },
   "link-starting": {
     name: "network",
@@ -43,7 +42,6 @@ export const NETWORK_CHECK_KINDS = {
     apply: "if-new",
     area: "network",
     hasChangingCause: true,
-    hasBareMessage: true,
   },
   "no-dhcp-lease": {
     name: "network",
@@ -56,7 +54,6 @@ export const NETWORK_CHECK_KINDS = {
     apply: "if-new",
     area: "network",
     hasChangingCause: true,
-    hasBareMessage: true,
   },
   "address-lost": {
     name: "address",
@@ -165,7 +162,6 @@ export const NETWORK_CHECK_KINDS = {
     graceMs: 0,
     apply: "declared",
     area: "network",
-    hasBareMessage: true,
   },
   "link-settings-unread": {
     name: "links",
@@ -177,7 +173,6 @@ export const NETWORK_CHECK_KINDS = {
     graceMs: 0,
     apply: "if-new",
     area: "logs",
-    hasBareMessage: true,
   },
   "dns-silent": {
     name: "dns",
@@ -213,8 +208,7 @@ export const NETWORK_CHECK_KINDS = {
     graceMs: 0,
     apply: "declared",
     area: "network",
-    hasBareMessage: true,
-    driftReason: "overlay {subject} ",
+    driftCode: "link-changed",
   },
   "firewall-changed": {
     name: "firewall",
@@ -226,7 +220,7 @@ export const NETWORK_CHECK_KINDS = {
     graceMs: 0,
     apply: "declared",
     area: "network",
-    driftReason: "firewall ",
+    driftCode: "firewall-changed",
   },
   "vip-unheld": {
     name: "virtual address",
@@ -238,7 +232,6 @@ export const NETWORK_CHECK_KINDS = {
     graceMs: 0,
     apply: "always",
     area: "network",
-    hasBareMessage: true,
   },
   "vip-contested": {
     name: "virtual address",
@@ -250,6 +243,5 @@ export const NETWORK_CHECK_KINDS = {
     graceMs: 0,
     apply: "always",
     area: "network",
-    hasBareMessage: true,
   },
 } satisfies Record<string, CheckKind>;

@@ -14,8 +14,7 @@ export const STORAGE_CHECK_KINDS = {
     graceMs: 0,
     apply: "declared",
     area: "storage",
-    hasBareMessage: true,
-    driftReason: "array {subject} ",
+    driftCode: "array-changed",
   },
   "array-degraded": {
     name: "array {subject}",
@@ -27,8 +26,7 @@ export const STORAGE_CHECK_KINDS = {
     graceMs: 0,
     apply: "if-new",
     area: "storage",
-    hasBareMessage: true,
-    driftReason: "array {subject} ",
+    driftCode: "array-changed",
   },
   "array-rebuilding": {
     name: "array {subject}",
@@ -40,8 +38,7 @@ export const STORAGE_CHECK_KINDS = {
     graceMs: 0,
     apply: "if-new",
     area: "storage",
-    hasBareMessage: true,
-    driftReason: "array {subject} ",
+    driftCode: "array-changed",
   },
   "disk-late": {
     name: "disk of {subject}",
@@ -97,7 +94,6 @@ export const STORAGE_CHECK_KINDS = {
     graceMs: 0,
     apply: "declared",
     area: "storage",
-    hasBareMessage: true,
   },
   "volume-group-inactive": {
     name: "volume group {subject}",
@@ -120,8 +116,7 @@ export const STORAGE_CHECK_KINDS = {
     graceMs: 0,
     apply: "declared",
     area: "storage",
-    hasBareMessage: true,
-    driftReason: "{subject} ",
+    driftCode: "mount-changed",
   },
   "writes-failing": {
     name: "writes {subject}",
@@ -184,7 +179,6 @@ export const STORAGE_CHECK_KINDS = {
     area: "storage",
     hasChangingCause: true,
   },
-  // Released clients only warn about a check whose name starts with `disk`, so this one does not block them.
   "claim-directory-missing": {
     name: "disk contents",
     meaning: "The directory of a PersistentVolumeClaim on this node is missing.",
@@ -196,6 +190,5 @@ export const STORAGE_CHECK_KINDS = {
     apply: "never",
     area: "volumes",
     isSentence: true,
-    hasBareMessage: true,
   },
 } satisfies Record<string, CheckKind>;

@@ -95,7 +95,6 @@ export const WORKLOAD_CHECK_KINDS = {
     graceMs: 0,
     apply: "declared",
     area: "status",
-    hasBareMessage: true,
   },
   "manifests-rejected": {
     name: "manifests {subject}",
@@ -134,6 +133,5 @@ export const WORKLOAD_CHECK_KINDS = {
     apply: "if-new",
     area: "events",
     isSentence: true,
-    hasBareMessage: true,
   },
 } satisfies Record<string, CheckKind>;

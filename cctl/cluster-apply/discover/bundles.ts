@@ -30,10 +30,7 @@ export async function findImageBundles(
     const { bundles = [], architecture = one.answer?.firstBoot?.architecture } = listed.ok ? listed.value.json : {};
     // A reset erases the machine's bundles.
     const kept = one.action === "replace" ? [] : bundles.filter(({ state }) => state !== "partial");
-    const findsByHash = listed.ok && listed.value.json.findsByHash === true;
-    const missing = wanted.filter(
-      ({ name, sha256 }) => !kept.some((each) => each.sha256 === sha256 && (findsByHash || each.name === name)),
-    );
+    const missing = wanted.filter(({ sha256 }) => !kept.some((each) => each.sha256 === sha256));
     const pushTo = one.status.setup?.isLive === true ? undefined : one.client.name;
     const found = await Promise.all(missing.map((bundle) => findBundleFile(session, bundle, architecture, pushTo)));
     const files = found.flatMap((file) => (file.ok ? file.value : []));

@@ -16,7 +16,6 @@ import { claimNode, readOperatorCa } from "../../commands/enroll.ts";
 import { sendRevocationsAfterClaim } from "../../commands/revocation/revoke.ts";
 import type { Known } from "../../engine/model.ts";
 import { proveBootedFromMedia } from "../../media/prove.ts";
-import { listReportedMacs } from "../../nodes/identity.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { askYesNo } from "../../shell/confirmation-prompt.ts";
 import { obtainVerifiedFingerprint } from "../../shell/fingerprint.ts";
@@ -114,7 +113,7 @@ async function claimNewMachine(
   const claimed = saved.ok ? await claimIfUnclaimed(session, one, address) : saved;
   if (!claimed.ok || one.machine.address !== undefined) return claimed;
   const status = await one.client.get("/v1/node");
-  const findable = status.ok ? await saveClaim(session, one, listReportedMacs(status.value.json)) : status;
+  const findable = status.ok ? await saveClaim(session, one, status.value.json.macAddresses) : status;
   return findable.ok ? claimed : findable;
 }
 

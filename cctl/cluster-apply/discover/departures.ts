@@ -4,7 +4,6 @@ import { getMachineEndpoint } from "../../../config/cluster/model.ts";
 import { findClosestWord } from "../../../config/values/names.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../../lib/core/result.ts";
-import { explainResetRefusal } from "../../actions/reset-node.ts";
 import { createNodeClient } from "../../client/client.ts";
 import { type ClusterMember, type Known, type NodeSnapshot, runsControlPlane } from "../../engine/model.ts";
 import { callAnyController } from "../../engine/quorum.ts";
@@ -186,9 +185,6 @@ export async function checkDepartures(
     const dryRun = (body: ResetBody) => client.post("/v1/lifecycle/reset?dryRun=true", body);
     let body = isInPlace ? { ...plain, keepClaim: true } : plain;
     let planned = await dryRun(body);
-    // An older node is reset all the same, and is then claimed again with the code on its console.
-    if (!planned.ok && explainResetRefusal(planned.error, client).code === "too-old")
-      planned = await dryRun((body = plain));
     let isDown = false;
     if (!planned.ok && planned.error.code === "quorum") {
       // A controller whose own k0s is down is first removed by the others, after which its reset can do no harm.

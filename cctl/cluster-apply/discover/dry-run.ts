@@ -12,7 +12,6 @@ import { type AppError, hasErrorCode } from "../../../lib/core/app-error.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { collectResults, ok } from "../../../lib/core/result.ts";
 import { planNodeMove } from "../../actions/move-node.ts";
-import { toPruneFields } from "../../actions/prune.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
 import { type ReadSecret, type SuppliedSecrets, readSecrets } from "../../actions/secrets.ts";
@@ -24,7 +23,6 @@ import {
   isNamedIn,
   problemFromError,
   toRotateField,
-  toSecretsField,
 } from "../model.ts";
 import { findReachableEndpoint, toGrowFields } from "../plan/grow.ts";
 import {
@@ -84,7 +82,7 @@ export const listSecretFiles = ({ document }: Pick<RenderedMachine, "document">)
     ({ name }) => name !== JOIN_TOKEN_SECRET,
   );
 
-/** Tells a new machine which of its ports the file means. An older node ignores a header, but would refuse a field. */
+/** Tells a new machine which of its ports the file means. */
 function toInterfaceHeader({ machine }: RenderedMachine): Readonly<Record<string, string>> {
   const host = getMachineEndpoint(machine)?.host ?? "";
   const hints = [parseIp(host) && host, machine.mac].filter((hint) => hint !== undefined);
@@ -103,7 +101,7 @@ async function dryRunDocument(
     ...toGrowFields(one, endpoint, request),
     ...toTunnelFields(one, request),
     ...toRotateField(changes.rotate),
-    ...(runsControlPlane(one) && { coordinated: true, ...toPruneFields(request.prune) }),
+    ...(runsControlPlane(one) && { coordinated: true, prune: request.prune }),
     ...(request.acknowledgesPatch && { acknowledge: true }),
   };
   const files = listSecretFiles(one);
@@ -113,7 +111,7 @@ async function dryRunDocument(
   const local = await readSecrets(status.bootstrapped ? listSecretContentFiles(one.document) : [], readSecret);
   if (!local.ok) return local;
   const contents = { ...local.value, ...changes.shared };
-  const withContents = { ...body, ...toSecretsField({ ...changes.stored, ...contents }) };
+  const withContents = { ...body, secrets: { ...changes.stored, ...contents } };
   const first = status.bootstrapped ? await client.post("/v1/config?dryRun=true", withContents) : undefined;
   const missing = first === undefined ? files : filterMissingSecrets(files, first);
   // A VRRP password that an earlier attempt to grow has left on the node may not be the one for the new controllers.

@@ -1,6 +1,5 @@
 /** Reads the state of the file's machines, once each has finished what it is doing. */
 import { isInHubNetwork } from "../../../config/cluster/hub.ts";
-import { getMachineEndpoint } from "../../../config/cluster/model.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
@@ -25,10 +24,8 @@ export async function inspectMachines(
   const inspected = await mapConcurrently(machines, async (found) => {
     const { client, machine } = found;
     const node = await inspectWhenIdle(session, client, machine.name);
-    const recordedHost = session.record.get().machines[machine.name]?.host;
-    const isAtRecordedHost = recordedHost !== undefined && recordedHost === getMachineEndpoint(found.pin)?.host;
     const isThroughTunnel = isInHubNetwork(session.cluster.hub?.network, found.pin.address);
-    if (node.ok) return ok({ ...found, ...node.value, isAtRecordedHost, isThroughTunnel });
+    if (node.ok) return ok({ ...found, ...node.value, isThroughTunnel });
     return fail(node.error.code, `failed to query ${client.label}`, {
       cause: stripNodeNameFromError(client.label, node.error),
     });

@@ -27,7 +27,7 @@ export function dryRunTaints(
       sendTaintsRequest(client, taintsRequestOf(one), { isDryRun: true }),
     );
     if (planned.ok) return planned.value.changes.length === 0 ? one : { ...one, taints: planned.value.changes };
-    // A join must also work with older controllers. If the Node then differs, the worker reports that and the run fails.
+    // A join must not depend on this. If the Node then differs, the worker reports that and the run fails.
     if (isRejoining) return one;
     return { ...one, problems: [problemFromError(planned.error)] };
   });

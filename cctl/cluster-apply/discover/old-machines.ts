@@ -5,7 +5,6 @@ import { ipRangesOverlap, isSameIpAddress } from "../../../config/values/ip.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
 import type { Known } from "../../engine/model.ts";
-import { listReportedMacs } from "../../nodes/identity.ts";
 import { IDENTITY_TIMEOUT_MS, queryNodeStatuses } from "../../nodes/query-nodes.ts";
 import { withoutPinsOfOtherClusters } from "../../store/other-clusters.ts";
 import { type PinnedNode, nodeHasName } from "../../store/pins.ts";
@@ -51,7 +50,7 @@ function isAccountedFor(
   const { mac, fingerprint, host, meshAddress } = record.get().machines[name] ?? {};
   const maker = controllers.find((each) => each.isSelf && each.name === name);
   const isRecorded = ({ pin, status }: InspectedMachine): boolean =>
-    (pin.fingerprint === fingerprint || (mac !== undefined && listReportedMacs(status)?.includes(mac) === true)) &&
+    (pin.fingerprint === fingerprint || (mac !== undefined && status.macAddresses.includes(mac))) &&
     ![host, meshAddress].some((recorded) => areNeighbors(recorded, address));
   const isMaker = ({ pin, status }: InspectedMachine): boolean =>
     maker !== undefined &&
@@ -98,7 +97,7 @@ export async function findRunningMachines(
       ? ok([])
       : await queryNodeStatuses(context, { names: addresses, withinMs: IDENTITY_TIMEOUT_MS });
   if (!results.ok) return results;
-  // An older release reports no cluster ID.
+  // A node that cannot read its certificates reports no cluster ID.
   const isMember = (pin: PinnedNode, { bootstrapped, clusterID }: NodeAnswer): boolean =>
     bootstrapped && (clusterID === undefined ? isRecorded(pin) : clusterID === manifest.cluster.id);
   const workers = cluster.machines.filter(({ role }) => role === "worker");

@@ -5,7 +5,6 @@ import { listSecretContentFiles } from "../../../config/secrets/secret-files.ts"
 import { hasErrorCode } from "../../../lib/core/app-error.ts";
 import { err, ok } from "../../../lib/core/result.ts";
 import { type ReadSecret, readSecrets } from "../../actions/secrets.ts";
-import { explainTooOld } from "../../client/too-old.ts";
 import type { Known } from "../../engine/model.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
 import type { ApplyRequest, CheckedBackup, InspectedMachine, PlannedRestore, RenderedMachine } from "../model.ts";
@@ -22,7 +21,7 @@ export const toPrepareRestoreBody = (
   { name, sha256, manifest, document }: CheckedBackup,
 ): PrepareRestoreBody => ({ document: text, backup: { name, sha256, manifest, document } });
 
-/** A stale file in `secrets/` deletes objects just as a stale document does. An older node refuses the field. */
+/** A stale file in `secrets/` deletes objects just as a stale document does. */
 export async function readSecretContentField(
   { document }: RenderedMachine,
   backup: CheckedBackup,
@@ -54,7 +53,7 @@ export async function dryRunRestore(
   if (!response.ok && hasErrorCode(response.error, "unreachable", "interrupted")) return response;
   const preview = response.ok
     ? ok(omitDeclinedVolumeConflicts(response.value.json, session.volumeData.mode))
-    : explainTooOld(response.error, "its release cannot restore from a cluster file", "boot it from a current image");
+    : response;
   const running = await findRunningMachines(session, machines, backup);
   if (!running.ok) return running;
   const answering = preview.ok ? preview.value.former.filter(({ isAnswering }) => isAnswering) : [];

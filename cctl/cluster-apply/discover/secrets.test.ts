@@ -19,6 +19,6 @@ test("a failed request for the VRRP password does not mean that none is in use",
   expect(await readVrrpPasswordInUse([failing, working])).toEqual(ok("in-use"));
 });
 
-test.each(["secret-missing", "http-404"])("the operator may supply the VRRP password after %s", async (code) => {
+test.each(["secret-missing", "no-ha"])("the operator may supply the VRRP password after %s", async (code) => {
   expect(await readVrrpPasswordInUse([controllerReturning(fail(code, "none"))])).toEqual(ok(undefined));
 });

@@ -10,7 +10,6 @@ import {
 } from "../../actions/secrets.ts";
 import { readLocalChartFiles } from "../../cli/chart-files.ts";
 import type { CctlContext } from "../../cli/context.ts";
-import { isUnknownRoute } from "../../client/too-old.ts";
 import {
   type ClusterSnapshot,
   type InspectedMachine,
@@ -91,7 +90,7 @@ export async function readVrrpPasswordInUse(
   for (const { client, machine } of inServiceFirst) {
     const response = await client.get("/v1/ha/password");
     if (response.ok) return ok(response.value.json.password);
-    if (hasErrorCode(response.error, "secret-missing", "no-ha") || isUnknownRoute(response.error)) continue;
+    if (hasErrorCode(response.error, "secret-missing", "no-ha")) continue;
     result = fail(response.error.code, `failed to read the VRRP password of ${machine.name}`, {
       cause: response.error,
       hint: `cctl status ${client.name}`,

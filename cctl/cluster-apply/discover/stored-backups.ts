@@ -9,7 +9,6 @@ import { formatNodeAddress, parseNodeAddress } from "../../../lib/core/node-addr
 import { ok } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
-import { explainTooOld } from "../../client/too-old.ts";
 import type { Known } from "../../engine/model.ts";
 import { withUnsavedNode } from "../../store/store.ts";
 import type { RenderedMachine } from "../model.ts";
@@ -37,7 +36,7 @@ export function selectDestinationSecrets(document: RenderedMachine["document"], 
 
 export async function listStoredBackups(
   context: CctlContext,
-  { client, document, text, label }: RenderedMachine,
+  { client, document, text }: RenderedMachine,
   readSecret: ReadSecret,
 ): Promise<Known<BackupListing>> {
   const needed = listReferencedSecretFiles(document, reachesDestination);
@@ -45,12 +44,7 @@ export async function listStoredBackups(
   if (!secrets.ok) return secrets;
   const body = { document: text, secrets: secrets.value };
   const listed = await client.post("/v1/restore/stored", body);
-  if (!listed.ok)
-    return explainTooOld(
-      listed.error,
-      `the release on ${label} cannot restore from a cluster file`,
-      "boot it from a current image",
-    );
+  if (!listed.ok) return listed;
   const [missing] = listed.value.json.problems.length === 0 ? [] : lintMissingSecrets(needed, secrets.value);
   if (missing !== undefined) return fail("secret-missing", missing.message, { hint: missing.hint ?? "" });
   const received = await listReceivedBackups(context, document.backup?.receiver);

@@ -24,7 +24,7 @@ const STABLE_MS = 15_000;
 
 const unitOf = (node: PlannedMachine) => (runsControlPlane(node) ? "k0scontroller" : "k0sworker");
 
-/** A node of an older release reports no profile, and neither does one that cannot reach the cluster. */
+/** A node that cannot reach the cluster reports no profile. */
 async function readProfile({ client }: PlannedMachine): Promise<NodeAnswer["workerProfile"]> {
   const response = await client.get("/v1/node");
   return response.ok ? response.value.json.workerProfile : undefined;

@@ -76,7 +76,7 @@ export async function resetMachines(
       }
       run.changes.set(node, "reset", "");
       // The machine comes back with another fingerprint, unless it has kept its claim.
-      return result.value.keepsClaim === true ? result : store.forget(client.pin.address, clock);
+      return result.value.keepsClaim ? result : store.forget(client.pin.address, clock);
     },
   });
   return failuresToResult(failures, (label) => `failed to reset ${label}`);

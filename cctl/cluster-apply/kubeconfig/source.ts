@@ -1,4 +1,4 @@
-/** Gets a kubeconfig from the cluster's controllers: a revocable one, or the emergency key from an older release. */
+/** Gets a revocable kubeconfig from the cluster's controllers. */
 import {
   type KubeconfigGrant,
   type KubeconfigGrantsAnswer,
@@ -15,7 +15,6 @@ import { type AppError, appError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import type { NodeClient } from "../../client/client.ts";
-import { isUnknownRoute } from "../../client/too-old.ts";
 import { buildTunnelKubeconfig } from "../../nodes/tunnel.ts";
 import { type KubeconfigLogin, findKubeconfigLogin } from "./credentials.ts";
 import { type ClusterPlan, isController } from "../model.ts";
@@ -31,8 +30,7 @@ interface Controller {
 export interface KubeconfigSource {
   readonly clusterName: string;
   readonly controllers: readonly Controller[];
-  /** Absent if the controllers run an older release. */
-  readonly listed?: KubeconfigGrantsAnswer;
+  readonly listed: KubeconfigGrantsAnswer;
 }
 
 export interface IssuedKubeconfig extends KubeconfigAnswer {
@@ -40,8 +38,7 @@ export interface IssuedKubeconfig extends KubeconfigAnswer {
   readonly authority: string;
   readonly login: KubeconfigLogin;
   readonly client: NodeClient;
-  /** Absent for the emergency key. */
-  readonly grant?: KubeconfigGrant;
+  readonly grant: KubeconfigGrant;
 }
 
 const NO_CONTROLLER = appError("not-in-service", "no controller is in service");
@@ -63,7 +60,6 @@ export function findManagementHost(
   return host === "localhost" || isInAnyRange([...node.addresses, "127.0.0.0/8", "::1"], host) ? undefined : host;
 }
 
-/** Falls back to the emergency key only if every controller that responds runs an older release. */
 export async function findKubeconfigSource(
   session: ApplySession,
   { cluster, machines }: ClusterPlan,
@@ -76,31 +72,28 @@ export async function findKubeconfigSource(
       : findManagementHost(one.document, findCurrentClient(session, one).pin),
   }));
   const errors: AppError[] = [];
-  const older: Controller[] = [];
   for (const [index, controller] of controllers.entries()) {
     const listed = await controller.client.get("/v1/kubeconfigs");
     if (listed.ok)
       return ok({ clusterName: cluster.name, controllers: controllers.slice(index), listed: listed.value.json });
-    if (isUnknownRoute(listed.error)) older.push(controller);
-    else errors.push(listed.error);
+    errors.push(listed.error);
   }
   const outage = errors.find((error) => error.code !== "unreachable");
-  if (older.length > 0 && outage === undefined) return ok({ clusterName: cluster.name, controllers: older });
   return noKubeconfigFailure(outage ?? errors.at(-1) ?? NO_CONTROLLER);
 }
 
 export async function issueKubeconfig(
   { clock }: CctlContext,
-  { clusterName, controllers, listed }: KubeconfigSource,
+  { clusterName, controllers }: KubeconfigSource,
 ): Promise<Result<IssuedKubeconfig, AppError>> {
   let cause = NO_CONTROLLER;
   for (const { name, client, serverHost } of controllers) {
-    const response =
-      listed === undefined
-        ? await client.get("/v1/kubeconfig")
-        : await client.post("/v1/kubeconfigs", { role: "admin", lifetimeSeconds: MAX_KUBECONFIG_LIFETIME_SECONDS });
+    const response = await client.post("/v1/kubeconfigs", {
+      role: "admin",
+      lifetimeSeconds: MAX_KUBECONFIG_LIFETIME_SECONDS,
+    });
     if (!response.ok) {
-      if (!isUnknownRoute(response.error)) cause = response.error;
+      cause = response.error;
       continue;
     }
     const json = { ...response.value.json, kubeconfig: withSiteNames(response.value.json.kubeconfig, clusterName) };
@@ -109,15 +102,11 @@ export async function issueKubeconfig(
     const login = findKubeconfigLogin(answer.kubeconfig, authority, clock.nowMs());
     if (login?.status === "usable") return ok({ ...answer, authority, login, client });
     await discardKubeconfig({ ...answer, client });
-    const fix =
-      listed === undefined
-        ? `k0s renews the certificate when it starts: cctl restart ${client.name} k0scontroller`
-        : `compare it with the node's: cctl time ${client.name}`;
     cause =
       login === undefined
         ? appError("kubeconfig", `the kubeconfig of ${name} has no credentials`)
         : appError("kubeconfig", `the admin certificate of ${name} has expired`, {
-            hint: `check this computer's clock; ${fix}`,
+            hint: `check this computer's clock; compare it with the node's: cctl time ${client.name}`,
           });
   }
   return noKubeconfigFailure(cause);
@@ -125,5 +114,5 @@ export async function issueKubeconfig(
 
 /** Revokes a kubeconfig that was not saved. A failure leaves only a grant for which nobody has the key. */
 export async function discardKubeconfig({ client, grant }: Pick<IssuedKubeconfig, "client" | "grant">): Promise<void> {
-  if (grant !== undefined) await client.post("/v1/kubeconfigs/revoke", { ids: [grant.id] });
+  await client.post("/v1/kubeconfigs/revoke", { ids: [grant.id] });
 }

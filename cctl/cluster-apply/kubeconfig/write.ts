@@ -6,7 +6,7 @@ import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import { ignoreKubeconfig } from "../../actions/keep-out-of-git.ts";
 import type { CctlContext } from "../../cli/context.ts";
-import { EMERGENCY_KEY, describeGrant, formatFallbackWarning } from "../../output/kubeconfig-grants.ts";
+import { EMERGENCY_KEY, describeGrant } from "../../output/kubeconfig-grants.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import { createProgressLine } from "../../shell/follow.ts";
 import { type KubeconfigLogin, decodeBase64, findKubeconfigLogin, isEmergencyKey } from "./credentials.ts";
@@ -75,17 +75,16 @@ async function writeKubeconfig(
   if (!source.ok) return source;
   const { listed } = source.value;
   const findOwn = (authority: string): KubeconfigLogin | undefined =>
-    findKubeconfigLogin(existing ?? "", authority, clock.nowMs(), listed?.grants);
+    findKubeconfigLogin(existing ?? "", authority, clock.nowMs(), listed.grants);
 
   const isWorking = async (login: KubeconfigLogin): Promise<boolean> =>
-    listed !== undefined &&
     login.status === "usable" &&
     login.credentials !== undefined &&
     !bypassesEndpoint(login.route, plan) &&
     isSettled(await createProbe(session, plan, listed.authority)(login));
 
   // A file that plainly works needs no new grant, so a run that changes nothing writes nothing to the cluster.
-  const own = listed && findOwn(listed.authority);
+  const own = findOwn(listed.authority);
   if (own !== undefined && (await isWorking(own))) {
     if (isEmergencyKey(own))
       io.err(`cctl: note: ${path} is ${EMERGENCY_KEY}; to get one that can, remove it and run the command again\n`);
@@ -107,7 +106,7 @@ async function writeKubeconfig(
   const saved = await files.readText(path);
   const isUnused = saved.ok ? saved.value !== kubeconfig : saved.error.code === "ENOENT";
   if (isUnused) await discardKubeconfig(issued.value);
-  else if (grant !== undefined) {
+  else {
     io.err(`cctl: note: issued a new key in ${path}: ${describeGrant(grant)}; to get none, pass --no-kubeconfig\n`);
     await storeKubeconfig(session, kubeconfig);
   }
@@ -234,7 +233,7 @@ async function replaceFile(
   { files, io }: CctlContext,
   path: string,
   existing: string | undefined,
-  { kubeconfig, warnings, grant, client }: IssuedKubeconfig,
+  { kubeconfig, warnings }: IssuedKubeconfig,
   reason: string,
 ): Promise<Result<void, AppError>> {
   if (existing === kubeconfig) return ok(undefined);
@@ -247,7 +246,6 @@ async function replaceFile(
     break;
   }
   printWarnings(io, warnings);
-  if (grant === undefined) io.err(formatFallbackWarning(client.label));
   return files.write(path, kubeconfig, { mode: 0o600 });
 }
 

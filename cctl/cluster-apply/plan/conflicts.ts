@@ -45,7 +45,7 @@ function resolveMachineConflicts(
 export const listMachineConflicts = (snapshot: Snapshot, one: PlannedMachine): readonly RestoreConflict[] =>
   resolveMachineConflicts(snapshot, one).map((conflict) => qualifyConflict(one.machine.name, conflict));
 
-/** Returns the fields that tell a first boot what to do with a datastore on a reused disk. An older node refuses them. */
+/** Returns the fields that tell a first boot what to do with a datastore on a reused disk. */
 export function toDatastoreFields(
   snapshot: Snapshot,
   one: PlannedMachine,

@@ -7,7 +7,6 @@ import type { Document } from "../../../config/document.ts";
 import { canGrowTo, isSameHost } from "../../../diff/growth.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
-import { isUnknownBodyField } from "../../client/too-old.ts";
 import { runsControlPlane } from "../../engine/model.ts";
 import type { NodeChange, RollingChangePhase } from "../../engine/rolling-change.ts";
 import {
@@ -53,10 +52,6 @@ export function explainGrowRefusal(
   error: AppError,
   request: ApplyRequest,
 ): Finding | undefined {
-  if (isUnknownBodyField(error, "grow")) {
-    const message = `it runs Corium ${one.status.os.booted.version}, which cannot switch to a new endpoint`;
-    return planProblem("too-old", message, `upgrade it first: cctl upgrade ${one.client.name} BUNDLE`);
-  }
   const isAllowedByFlag = !request.grows && endpoint !== undefined && getsNewEndpoint(one);
   if (error.code !== "immutable" || one.status.role !== one.machine.role || !isAllowedByFlag) return undefined;
   const message = `the file gives it the new endpoint ${endpoint}, which only a growth of the cluster can do`;

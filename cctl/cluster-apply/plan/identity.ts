@@ -2,7 +2,7 @@
 import { findDocumentHubAddress, isInHubNetwork } from "../../../config/cluster/hub.ts";
 import { type ClusterFile, isControllerMachine } from "../../../config/cluster/model.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
-import { findOtherSite, findWrongMachines, formatCorrectEntryHint, listReportedMacs } from "../../nodes/identity.ts";
+import { findOtherSite, findWrongMachines, formatCorrectEntryHint } from "../../nodes/identity.ts";
 import {
   type ClusterSnapshot,
   type InspectedMachine,
@@ -96,10 +96,10 @@ function findOtherDocument(one: InspectedMachine): Finding | undefined {
 }
 
 /** Two sites from one template differ in no name, so only the pin or a MAC address shows that they traded addresses. */
-function findNamesake({ machine, pin, status }: InspectedMachine, { cluster, pins }: SiteFacts): Finding | undefined {
+function findNamesake({ machine, pin }: InspectedMachine, { cluster, pins }: SiteFacts): Finding | undefined {
   const own = pins.filter(({ fingerprint }) => fingerprint === pin.fingerprint);
   if (own.some(({ address }) => isInHubNetwork(cluster.hub?.network, address))) return undefined;
-  if (machine.mac !== undefined && listReportedMacs(status) !== undefined) return undefined;
+  if (machine.mac !== undefined) return undefined;
   const expected = pins.find(({ address, name }) => address === pin.address && name === machine.name);
   const [found] = own;
   if (expected === undefined || found === undefined || expected.fingerprint === pin.fingerprint) return undefined;

@@ -36,10 +36,6 @@ export function lintMachine(
   if (status.bootstrapped) return lintPendingChange(one);
   if (status.phase === "degraded")
     return [planProblem("degraded", "the node is degraded", `cctl status ${client.name}`)];
-  if (status.setup === undefined) {
-    const message = `the machine runs Corium ${status.os.booted.version}, which cannot report the disks that it would write`;
-    return [planProblem("too-old", message, "boot it from a current image")];
-  }
   if (!members.ok) {
     // A join that failed halfway can cost etcd its quorum, and only finishing it brings the member list back.
     if (isBeingSetUp(one) || current?.text === one.text) return [];

@@ -97,7 +97,7 @@ function explainRefusal({ machine, status, client }: RenderedMachine, error: App
       `drain it, reset it and join it again: ${request.command} --replace ${machine.name}`,
     );
   }
-  return problemFromError(stripNodeNameFromError(client.label, explainPruneRefusal(error, client, request)));
+  return problemFromError(stripNodeNameFromError(client.label, explainPruneRefusal(error, request)));
 }
 
 export const lintMissingSecrets = (needed: readonly SecretFileRef[], secrets: SecretsByName): Finding[] =>

@@ -4,7 +4,6 @@ import { getMachineEndpoint } from "../../../config/cluster/model.ts";
 import { changesVirtualIp } from "../../../diff/growth.ts";
 import { isSameJson } from "../../../lib/core/canonical-json.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
-import { isUnknownBodyField } from "../../client/too-old.ts";
 import type { Known } from "../../engine/model.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
 import {
@@ -79,14 +78,8 @@ export function planMoveAll(one: PlannedMachine, { planned, apiHost, hasMoved }:
   if (found === undefined) return one;
   const { place, isAway } = found;
   if (isAway && !assignsAddress(one.document, place.host)) return refuseUnassignedAddress(one, place);
-  if (!planned.ok) {
-    const { client, status } = one;
-    const message = `it runs Corium ${status.os.booted.version}, which cannot move together with its cluster`;
-    const problem = isUnknownBodyField(planned.error, "withCluster")
-      ? planProblem("too-old", message, `upgrade it first: cctl upgrade ${client.name} BUNDLE`)
-      : problemFromError(stripNodeNameFromError(client.label, planned.error));
-    return { ...one, problems: [problem] };
-  }
+  if (!planned.ok)
+    return { ...one, problems: [problemFromError(stripNodeNameFromError(one.client.label, planned.error))] };
   const answer = planned.value;
   const address = answer.fields.some(({ path }) => path === "address") ? answer.move?.to : undefined;
   const hasNewEndpoint = answer.fields.some(({ path }) => /^(?:cluster\.endpoint|endpoint|ha\.virtualIP)$/.test(path));

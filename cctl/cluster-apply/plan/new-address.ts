@@ -12,7 +12,6 @@ import type { Finding } from "../../../lib/core/finding.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../../../lib/core/node-address.ts";
 import { addressAfterMove, isOldAddress } from "../../actions/move-address.ts";
-import { toPruneFields } from "../../actions/prune.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
 import {
@@ -22,7 +21,6 @@ import {
   isNamedIn,
   planProblem,
   problemFromError,
-  toSecretsField,
 } from "../model.ts";
 import { changesSharedSettings } from "./lint.ts";
 import type { DryRun } from "./machine.ts";
@@ -46,7 +44,7 @@ function refusesNewAddress({ response }: DryRun): boolean {
 /** Returns the request that dry-runs a move, if the ordinary dry run or the machine's health calls for one. */
 export function buildMoveDryRun(one: PlannedMachine, dryRun: DryRun, request: ApplyRequest): ApplyBody | undefined {
   if (!refusesNewAddress(dryRun) && !hasLostAddress(one)) return undefined;
-  const move = canHaveMultipleControllers(one.document) && hasPeersOrVip(one) ? { skipQuorumCheck: true } : {};
+  const move = canHaveMultipleControllers(one.document) ? { skipQuorumCheck: true } : {};
   return toMoveDryRun(one, move, request);
 }
 
@@ -60,8 +58,8 @@ export function toMoveDryRun(
   return {
     document: one.text,
     move,
-    ...toSecretsField({ ...one.contents, ...one.secrets }),
-    ...(mayChangeSharedSettings && { coordinated: true, ...toPruneFields(request.prune) }),
+    secrets: { ...one.contents, ...one.secrets },
+    ...(mayChangeSharedSettings && { coordinated: true, prune: request.prune }),
     ...(request.acknowledgesPatch && { acknowledge: true }),
   };
 }
@@ -112,10 +110,6 @@ export function refuseUnassignedAddress(one: PlannedMachine, { host }: NodeApiEn
   const hint = `add that address to its links; or change its DHCP reservation, run \`cctl reboot ${one.client.name}\` and run this command again`;
   return { ...one, problems: [planProblem("cannot-move", message, hint)] };
 }
-
-/** Earlier releases can move a lone controller, but do not know `skipQuorumCheck`. */
-const hasPeersOrVip = ({ document, status }: PlannedMachine): boolean =>
-  document.join !== undefined || document.ha.enabled || (status.etcd?.members.length ?? 0) > 1;
 
 function withPlannedMove(
   one: PlannedMachine,

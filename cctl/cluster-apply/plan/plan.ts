@@ -3,7 +3,6 @@ import { extractClusterWideBlocks } from "../../../config/edit/with-blocks.ts";
 import { changesClusterContent } from "../../../diff/cluster-content.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { planApplicationPhases } from "../../applications/phases.ts";
-import { toPruneFields } from "../../actions/prune.ts";
 import { type NodeSnapshot, formatLabels, restartsController, runsControlPlane } from "../../engine/model.ts";
 import type { NodeChange, RollingChangePhase } from "../../engine/rolling-change.ts";
 import {
@@ -17,7 +16,6 @@ import {
   needsFirstBoot,
   problemFromError,
   toRotateField,
-  toSecretsField,
 } from "../model.ts";
 import { lintConflicts } from "./conflicts.ts";
 import { lintGrowth, listGrowingControllers, takesPartInGrowth, withGrowth } from "./grow.ts";
@@ -223,13 +221,13 @@ function changeMachinesInService(snapshot: ClusterSnapshot): readonly ApplyPhase
 
 function changeSharedSettings(snapshot: ClusterSnapshot): ApplyPhase {
   const controllers = listStayingControllers(snapshot);
-  const nodes = toNodeChanges(snapshot, controllers.filter(changesSharedSettings), ({ text, label, contents }) => {
+  const nodes = toNodeChanges(snapshot, controllers.filter(changesSharedSettings), ({ text, label, contents = {} }) => {
     const blocks = extractClusterWideBlocks(text);
     if (!blocks.ok) throw new Error(`the rendered document of ${label} is invalid: ${blocks.error.message}`);
     return {
       blocks: blocks.value,
-      ...toPruneFields(snapshot.request.prune),
-      ...toSecretsField(contents),
+      prune: snapshot.request.prune,
+      secrets: contents,
       ...(controllers.length > 1 && { coordinated: true }),
     };
   });

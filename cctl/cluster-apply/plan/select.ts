@@ -133,9 +133,11 @@ export const findMemberOfName = (
   members: readonly ClusterMember[],
 ): ClusterMember | undefined => members.find(({ name }) => name === machine.name.toLowerCase());
 
-/** A failed first boot has no reason code, so its text is frozen (docs/compatibility.md). */
-const wasRefusedItsName = ({ status }: InspectedMachine): boolean =>
-  status.setup?.error?.some((line) => line.includes("already exists in the cluster")) === true;
+/** A node of 0.2.2 reports no code, only the text. */
+const wasRefusedItsName = ({ status: { setup } }: InspectedMachine): boolean =>
+  setup?.errorCode === undefined
+    ? setup?.error?.some((line) => /(?<!whether )a node named \S+ already exists in the cluster/.test(line)) === true
+    : setup.errorCode === "name-taken";
 
 /**
  * Returns the member that has the name of this new machine, if it must leave before the machine can join. Like the
@@ -151,12 +153,7 @@ export function findOtherMachineOfName(
   if (member === undefined || (member.isController && current === undefined)) return member;
   if (wasRefusedItsName(one)) return member;
   const { machineID = status.machineID, systemUUID, ready } = member.node ?? {};
-  // An older controller does not report which machine holds a Node, so only the address can suggest a reinstallation.
-  if (current === undefined && members.every(({ node }) => node?.machineID === undefined))
-    return one.isAtRecordedHost === true && ready === false ? undefined : member;
-  // An older release reports no UUID, so only its first boot can tell.
-  const isTooOld = status.macAddresses === undefined;
-  const mayBeReinstalled = isTooOld || (systemUUID !== undefined && systemUUID === status.systemUUID);
+  const mayBeReinstalled = systemUUID !== undefined && systemUUID === status.systemUUID;
   return machineID === status.machineID || (mayBeReinstalled && ready === false) ? undefined : member;
 }
 

@@ -5,7 +5,6 @@ import { type ClusterFile, getMachineEndpoint } from "../../../config/cluster/mo
 import { listTunnelChanges } from "../../../diff/tunnels.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
-import { isUnknownBodyField } from "../../client/too-old.ts";
 import type { ClusterRecord } from "../../store/cluster-record.ts";
 import type { PinnedNode } from "../../store/pins.ts";
 import {
@@ -22,15 +21,10 @@ type Machine = InspectedMachine & Pick<PlannedMachine, "document">;
 const listChanges = ({ status, current, document }: Machine): ReturnType<typeof listTunnelChanges> =>
   status.bootstrapped && current !== undefined ? listTunnelChanges(current.document, document) : [];
 
-/** An older release refuses the field, so it is sent only where it is needed. */
 export const toTunnelFields = (one: Machine, request: ApplyRequest): Pick<ApplyBody, "tunnel"> =>
   request.changesTunnels && listChanges(one).length > 0 ? { tunnel: true } : {};
 
 export function explainTunnelRefusal(one: Machine, error: AppError, request: ApplyRequest): Finding | undefined {
-  if (isUnknownBodyField(error, "tunnel")) {
-    const message = `it runs Corium ${one.status.os.booted.version}, which cannot change its tunnels in service`;
-    return planProblem("too-old", message, `upgrade it first: cctl upgrade ${one.client.name} BUNDLE`);
-  }
   const changes = listChanges(one).map(({ action, name }) => `${action}s the tunnel ${name}`);
   if (error.code !== "immutable" || request.changesTunnels || changes.length === 0) return undefined;
   const hint = `allow that, which needs no reset: ${request.command} --tunnel`;

@@ -1,6 +1,6 @@
 /** Holds each machine that joins to the version rules of an upgrade. The founder itself checks a backup's version. */
 import { countMinorSteps } from "../../../lib/bundle/k0s-change.ts";
-import { checkJoinVersion, checkReadsSecrets } from "../../cluster/join-version.ts";
+import { checkJoinVersion } from "../../cluster/join-version.ts";
 import { runsControlPlane } from "../../engine/model.ts";
 import { type ClusterSnapshot, type PlannedMachine, isController, planProblem, problemFromError } from "../model.ts";
 import { hasOldDefaults, listFieldsMisreadBy } from "../../../config/old-defaults.ts";
@@ -8,7 +8,6 @@ import { NEW_IMAGE_HINT, describeOldRelease } from "../../actions/old-release.ts
 
 /** Adds the change of k0s, or its refusal, to each machine that has yet to get its document. */
 export function withK0sChanges({ machines, founder, request, restore }: ClusterSnapshot): readonly PlannedMachine[] {
-  const restoresEncryptedSecrets = restore?.backup.manifest.encryptedSecrets;
   const controllers = machines.filter(
     (one) => one.label === founder || (isController(one) && one.action === "continue") || runsControlPlane(one),
   );
@@ -20,17 +19,12 @@ export function withK0sChanges({ machines, founder, request, restore }: ClusterS
       role: isController(one) ? "controller" : "worker",
       status: one.status,
       controllers,
-      restoresEncryptedSecrets,
       hasConsent: request.k0sConsent !== undefined,
       consentHint: `confirm the change: ${request.command} --kubernetes`,
     });
     const problems = change.ok ? one.problems : [...one.problems, problemFromError(change.error)];
     checked.set(one, { ...one, problems, k0s: change.ok ? change.value : undefined });
     if (change.ok && isController(one)) controllers.push(one);
-  }
-  for (const one of machines.filter(({ label }) => label === founder)) {
-    const readable = checkReadsSecrets({ status: one.status, controllers: [], restoresEncryptedSecrets });
-    if (!readable.ok) checked.set(one, { ...one, problems: [...one.problems, problemFromError(readable.error)] });
   }
   const all = machines.map((one) => checked.get(one) ?? one);
   return restore !== undefined && hasOldDefaults(restore.backup.manifest.release)
@@ -52,4 +46,4 @@ function withOldReleaseProblem(one: PlannedMachine): PlannedMachine {
 
 /** Returns true if the machine is the first controller with the next minor version of Kubernetes. */
 export const upgradesKubernetes = (one: PlannedMachine): boolean =>
-  isController(one) && typeof one.k0s === "object" && countMinorSteps(one.k0s) > 0;
+  isController(one) && one.k0s !== undefined && countMinorSteps(one.k0s) > 0;

@@ -19,7 +19,6 @@ import type { BundleFile } from "../../actions/push-images.ts";
 import type { SecretsByName } from "../../actions/secrets.ts";
 import { sendWithPasswords } from "../../actions/volume-restore.ts";
 import { toK0sConsentHeader } from "../../cli/k0s-consent.ts";
-import { explainTooOld } from "../../client/too-old.ts";
 import type { Known } from "../../engine/model.ts";
 import { findNewestGoodBackup } from "../discover/backup.ts";
 import { readSecretContentField, toPrepareRestoreBody } from "../discover/restore.ts";
@@ -156,9 +155,7 @@ async function previewRehearsal(
     body,
     toK0sConsentHeader(request.k0sConsent),
   );
-  if (response.ok) return ok(omitDeclinedVolumeConflicts(response.value.json, volumeData.mode));
-  const hint = "boot it from a current image, or use `cctl restore --rehearse`";
-  return explainTooOld(response.error, "the spare's release cannot rehearse from a cluster file", hint);
+  return response.ok ? ok(omitDeclinedVolumeConflicts(response.value.json, volumeData.mode)) : response;
 }
 
 async function planVolumes(

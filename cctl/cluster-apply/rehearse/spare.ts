@@ -18,7 +18,6 @@ import { NOT_A_SPARE_HINT, refuseClusterMachine, refuseRecordedMachine } from ".
 import type { Known } from "../../engine/model.ts";
 import { inspectNode } from "../../engine/snapshot.ts";
 import type { ClusterPins } from "../../nodes/cluster-pins.ts";
-import { listReportedMacs } from "../../nodes/identity.ts";
 import type { PinnedNode } from "../../store/pins.ts";
 import { findAndClaimMachines } from "../discover/claim.ts";
 import type { InspectedMachine } from "../model.ts";
@@ -159,7 +158,7 @@ export async function claimSpare(session: ApplySession, machine: ClusterMachine)
   if (!node.ok) return node;
   const spare = { ...found, ...node.value };
   const { status } = spare;
-  const identity = { address: pin.address, macs: listReportedMacs(status) ?? [], pin };
+  const identity = { address: pin.address, macs: status.macAddresses, pin };
   const unlisted = refuseListedMachine(cluster, ({ name }) => initialPins.get(name), client.label, identity);
   const unrecorded = unlisted.ok ? await refuseClusterMachine(context, client) : unlisted;
   if (!unrecorded.ok) return unrecorded;

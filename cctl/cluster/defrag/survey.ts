@@ -5,7 +5,6 @@ import type { CctlContext } from "../../cli/context.ts";
 import type { NodeClient } from "../../client/client.ts";
 import type { SelectedNodes } from "../../nodes/cluster-nodes.ts";
 import { checkSameClusterId } from "../../nodes/identity.ts";
-import { explainTooOld } from "../../client/too-old.ts";
 import { type Known, runsControlPlane, type LiveNode } from "../../engine/model.ts";
 import type { EtcdNode } from "./plan.ts";
 import { loadNodes, warnAboutSkippedNodes } from "../../engine/load.ts";
@@ -35,11 +34,6 @@ async function inspect(client: NodeClient, isFromFile: boolean): Promise<Known<E
   const node = await readLiveNode(client);
   if (!node.ok || (isFromFile && !runsControlPlane(node.value))) return node;
   const member = await client.get("/v1/etcd");
-  if (!member.ok)
-    return explainTooOld(
-      member.error,
-      `${client.label} runs a release that does not support this command`,
-      `upgrade it first: cctl upgrade ${client.name} BUNDLE`,
-    );
+  if (!member.ok) return member;
   return ok({ ...node.value, member: member.value.json });
 }

@@ -5,7 +5,6 @@ import { type Result, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { POWER_OFF_TIMEOUT_MS, getWithDeadline } from "../../actions/power-off.ts";
-import { isUnknownRoute } from "../../client/too-old.ts";
 import type { RunningMachine, ShutdownRun } from "./model.ts";
 import { isShuttingDown } from "./plan.ts";
 import { mapConcurrently } from "../../nodes/many-nodes.ts";
@@ -44,18 +43,14 @@ export async function releaseClusterVolumes(
  * take the storage pods of a node without a kubelet out of their Services, and later evict them.
  */
 async function selectMachinesToRelease(
-  { context, warn }: ShutdownRun,
+  { context }: ShutdownRun,
   machines: readonly RunningMachine[],
 ): Promise<Result<readonly RunningMachine[], AppError>> {
   const found = new Map<RunningMachine, PodVolumesAnswer>();
   const members = machines.filter((machine) => machine.status.role !== undefined && !isShuttingDown(machine));
   const read = await runOnEach(members, async (machine) => {
     const volumes = await readVolumes(context, machine);
-    if (volumes.ok) return ok(found.set(machine, volumes.value));
-    if (!isUnknownRoute(volumes.error)) return volumes;
-    if (machine.status.role !== "controller")
-      warn(`${machine.name} runs an older release, which cannot unmount its volumes before storage stops; upgrade it`);
-    return ok(undefined);
+    return volumes.ok ? ok(found.set(machine, volumes.value)) : volumes;
   });
   if (!read.ok)
     return fail(read.error.code, "failed to list the volumes; nothing was shut down", { cause: read.error });

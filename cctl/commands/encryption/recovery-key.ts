@@ -23,7 +23,6 @@ import { type ChangeOutcome, runNodeChange, withoutQuestion } from "../../shell/
 
 export const recoveryKeyCommand: CctlCommand = {
   words: ["luks", "recovery-system"],
-  aliases: ["recovery-key"],
   operands: "ADDR",
   summary: "Replace the recovery key of an encrypted node, and save the new key",
   example: "cctl luks recovery-system node1",

@@ -36,7 +36,6 @@ const POLL_INTERVAL_MS = 1_000;
 
 export const unlockCommand: CctlCommand = {
   words: ["luks", "unlock-system"],
-  aliases: ["unlock"],
   operands: "ADDR",
   summary: "Unlock an encrypted node with its recovery key, then replace that key",
   example: "cctl luks unlock-system node1 --bind-tpm",

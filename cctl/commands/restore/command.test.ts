@@ -313,16 +313,6 @@ describe("--rehearse", () => {
     }
     expect(peer.requests.filter(({ method }) => method !== "GET")).toEqual([]);
   });
-
-  test("starts nothing on a node that does not know rehearsals", async () => {
-    const body = {
-      error: "invalid body",
-      reason: "invalid-body",
-      problems: [{ severity: "error", code: "unrecognized_keys", path: "", message: 'unrecognized key: "rehearse"' }],
-    };
-    const { begun, restore } = await setUpRestore({ status: 400, body });
-    expect([(await restore(FLAGS)).err, begun()]).toEqual([expect.stringContaining("cannot rehearse a restore"), []]);
-  });
 });
 
 describe("a conflict stops the restore, also with --yes, until --prefer chooses a side", () => {
@@ -370,12 +360,8 @@ describe("a conflict stops the restore, also with --yes, until --prefer chooses 
   });
 });
 
-test("old controllers keep their data disks only if `cluster apply` rejoins them, on a release that checks those", () => {
-  const wipes = (plan: Partial<RestoreAnswer>, isFileManaged: boolean): boolean =>
-    formatRejoinInstructions("n1", { ...PLAN, isOnDataDisk: true, ...plan }, isFileManaged).includes("--wipe-disks");
-  expect([wipes({ checksDataDisks: true }, true), wipes({ checksDataDisks: true }, false), wipes({}, true)]).toEqual([
-    false,
-    true,
-    true,
-  ]);
+test("old controllers keep their data disks only if `cluster apply` rejoins them", () => {
+  const wipes = (isFileManaged: boolean): boolean =>
+    formatRejoinInstructions("n1", { ...PLAN, isOnDataDisk: true }, isFileManaged).includes("--wipe-disks");
+  expect([wipes(true), wipes(false)]).toEqual([false, true]);
 });

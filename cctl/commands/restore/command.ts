@@ -29,7 +29,6 @@ import { withLaterControllers } from "./later-controllers.ts";
 import { CLUSTER_APPLY_NEXT_STEP, formatRehearsalPlan, formatRejoinInstructions, formatRestorePlan } from "./output.ts";
 import { POWERED_OFF_FLAG, readPoweredOffFlag, requirePoweredOff } from "./powered-off.ts";
 import { concludeRehearsal, refuseClusterMachine } from "./rehearsal.ts";
-import { isUnknownBodyField } from "../../client/too-old.ts";
 import { uploadBackup, verifyAndDecrypt } from "./upload.ts";
 import { parseWorkloadTimeout, waitForWorkload, WORKLOAD_TIMEOUT_FLAG } from "./wait.ts";
 import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
@@ -153,11 +152,6 @@ export async function planRestore(
     { ...body, ...toPreferField(session.prefer) },
     session.consent,
   );
-  if (!planned.ok && isUnknownBodyField(planned.error, "rehearse")) {
-    return fail("too-old", `${client.label} runs a release that cannot rehearse a restore; nothing was changed`, {
-      hint: "install the machine from the ISO of this release",
-    });
-  }
   const withData = planned.ok
     ? await planVolumeData(session, body, omitDeclinedVolumeConflicts(planned.value.json, session.volumeData.mode))
     : planned;

@@ -41,10 +41,8 @@ export function formatRestorePlan(
 }
 
 /** Only `cluster apply` has `--prefer`, with which a joining controller gives up its old datastore and nothing else. */
-const needsWipedDisks = (
-  { isOnDataDisk, checksDataDisks, isJoinable }: RestoreAnswer,
-  isFileManaged: boolean,
-): boolean => isOnDataDisk && !(isFileManaged && isJoinable && checksDataDisks);
+const needsWipedDisks = ({ isOnDataDisk, isJoinable }: RestoreAnswer, isFileManaged: boolean): boolean =>
+  isOnDataDisk && !(isFileManaged && isJoinable);
 
 /**
  * Formats the steps that reset and rejoin the pre-restore controllers, or "" if there are none. `node` is the

@@ -172,7 +172,6 @@ test.each<[string, Routes, Record<number, Machine>, string]>([
     "nothing to recover",
   ],
   ["the survivor is the only member", { [QUORUM]: { members: [member(1)] } }, {}, "already the only etcd member"],
-  ["the survivor runs an older release", { [QUORUM]: 404 }, {}, "cctl restore n1 FILE"],
   ["the survivor cannot list the members", { [QUORUM]: 409 }, {}, "status 409"],
   [
     "only the survivor reaches a member",
@@ -230,12 +229,12 @@ async function createSiteWithNamesake(others: Record<number, Machine>, clusters:
   return site;
 }
 
-const OLDER = controller("n2", true, { clusterID: undefined });
+const WITHOUT_ID = controller("n2", true, { clusterID: undefined });
 const LOCKED = { routes: {}, isLocked: true };
 const TWO_SITES = [{ n1: 1, n2: 2 }, { n2: 4 }];
 
 test.each<[string, Machine]>([
-  ["runs an older release", OLDER],
+  ["reports no cluster ID", WITHOUT_ID],
   ["is locked", LOCKED],
   ["gives no status", { routes: { "GET /v1/node": 500 } }],
   ["was reinstalled", { routes: {}, fingerprint: fingerprintOf(9) }],
@@ -247,11 +246,11 @@ test.each<[string, Machine]>([
 const ONLY_NAME = "may belong to another cluster";
 test.each<[string, Record<number, Machine>, Record<string, number>[], string]>([
   ["reports this cluster's ID, whatever the records say", { 4: controller("n2", true) }, TWO_SITES, "has quorum"],
-  ["is recorded with the survivor", { 4: OLDER }, [{ n1: 1, n2: 4 }, { n2: 4 }], "has quorum"],
-  ["is in no record", { 4: OLDER }, [{ n1: 1 }], ONLY_NAME],
+  ["is recorded with the survivor", { 4: WITHOUT_ID }, [{ n1: 1, n2: 4 }, { n2: 4 }], "has quorum"],
+  ["is in no record", { 4: WITHOUT_ID }, [{ n1: 1 }], ONLY_NAME],
   ["is locked and in no record", { 4: LOCKED }, [], ONLY_NAME],
-  ["has a record, but the survivor has none", { 4: OLDER }, [{ n2: 4 }], ONLY_NAME],
-  ["is at a member's address, whatever the records say", { 2: OLDER }, [{ n1: 1 }, { n2: 2 }], ONLY_NAME],
+  ["has a record, but the survivor has none", { 4: WITHOUT_ID }, [{ n2: 4 }], ONLY_NAME],
+  ["is at a member's address, whatever the records say", { 2: WITHOUT_ID }, [{ n1: 1 }, { n2: 2 }], ONLY_NAME],
 ])("refuses if a controller with a member's name %s", async (_, others, clusters, text) => {
   const { writes, recover } = await createSiteWithNamesake(others, clusters);
   const { status, err } = await recover(CONFIRMED);
@@ -266,7 +265,7 @@ test("refuses if a recorded member is locked, whatever its local name is", async
 });
 
 test("goes by names if a record is unreadable, so that it neither blocks a recovery nor hides a member", async () => {
-  const { host, machines, recover } = await createSiteWithNamesake({ 4: OLDER }, TWO_SITES);
+  const { host, machines, recover } = await createSiteWithNamesake({ 4: WITHOUT_ID }, TWO_SITES);
   host.put("/home/ann/.corium/clusters/depot.json", "{");
   expect((await recover(CONFIRMED)).err).toContain(ONLY_NAME);
   delete machines[4];

@@ -14,7 +14,6 @@ import { printRestoredGrants } from "../../actions/restored-grants.ts";
 import { findVolumeCopies } from "../../actions/find-volume-copies.ts";
 import { followOperation } from "../../shell/follow.ts";
 import { printIfText } from "../../shell/print-response.ts";
-import { explainTooOld } from "../../client/too-old.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import type { StrandedVolume } from "../../output/stranded-volumes.ts";
 import { findManagedNodes } from "../../store/managed-nodes.ts";
@@ -108,12 +107,7 @@ async function inspectSurvivor(context: CctlContext, node: string): Promise<Resu
   printIfText(context, `checking ${client.name} and the other controllers for quorum; this can take a minute\n`);
   const [status, quorum] = await Promise.all([client.get("/v1/node"), client.get("/v1/restore/quorum")]);
   if (!status.ok) return status;
-  if (!quorum.ok)
-    return explainTooOld(
-      quorum.error,
-      `${client.label} runs an older release that cannot save its data without quorum`,
-      `start the other controllers, or restore an earlier backup: cctl restore ${client.name} FILE`,
-    );
+  if (!quorum.ok) return quorum;
   const { hasQuorum, members } = quorum.value.json;
   if (hasQuorum) return hasQuorumFailure(client);
   const others = members.filter(({ isSelf }) => !isSelf);

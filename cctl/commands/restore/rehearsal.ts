@@ -21,7 +21,7 @@ export async function refuseClusterMachine(context: CctlContext, client: NodeCli
   if (!status.ok) return status;
   const { pin, name, label } = client;
   const machine = { name, address: pin.address.replace(/^\[|\]?:\d+$/g, "") };
-  const macs = status.value.json.macAddresses ?? [];
+  const macs = status.value.json.macAddresses;
   return refuseRecordedMachine(context, label, [{ machine, pin }, ...macs.map((mac) => ({ machine: { name, mac } }))]);
 }
 

@@ -164,18 +164,11 @@ test("names the command that continues if the pods stay stopped, and that waits 
   ]);
 });
 
-const UNKNOWN_FIELD = { severity: "error", code: "unknown-key", path: [], message: 'Unrecognized key: "ignoreMounts"' };
-
 test.each<[string, Responses]>([
   ["no known controller of its cluster responds", { "c1 GET /v1/node": ["unreachable"], "c2 GET /v1/node": [{}] }],
   [
     "nothing would start it",
     { [`c1 ${PLAN_STOP}`]: [{ ...IN_USE, reason: "pod-unmanaged", error: "nothing would start it" }] },
-  ],
-  ["the release of c1 cannot stop and start pods", { [PLAN_STOP]: [{ status: 404 }] }],
-  [
-    "does not support --stop-pods",
-    { [PLAN_RESTORE]: [{ status: 400, reason: "invalid-body", problems: [UNKNOWN_FIELD] }] },
   ],
   ["w1 is busy with apply op0", { "GET /v1/operations": [{ operations: [operation("op0", "running", "apply")] }] }],
   ["is a named directory", { [PLAN_RESTORE]: [{ locked: [], items: [{ ...ITEM, name: "/srv" }], warnings: [] }] }],

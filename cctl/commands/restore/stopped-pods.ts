@@ -76,7 +76,7 @@ export async function planPodStop(
   for (const controller of controllers.value) {
     const planned = await planStopPods(controller, body);
     if (planned.ok) return ok({ controller, body, workloads: planned.value });
-    if (!hasErrorCode(planned.error, "kubernetes", "unreachable", "too-old")) return planned;
+    if (!hasErrorCode(planned.error, "kubernetes", "unreachable")) return planned;
     failure ??= planned.error;
   }
   if (failure !== undefined) return err(failure);

@@ -128,7 +128,7 @@ async function inspectCandidate(
   return ok([{ client: client.value, hostname, hasQuorum: members.ok }]);
 }
 
-/** The nodes' own cluster IDs decide. An older release reports none, and other sites may use the same names. */
+/** The nodes' own cluster IDs decide. A node that cannot read its certificates reports none, and other sites may use the same names. */
 function checkMembership(
   { status, others }: Survivor,
   candidate: Candidate,

@@ -15,7 +15,6 @@ import { shellQuote } from "../../../lib/core/shell-quote.ts";
 import { formatSize } from "../../../lib/core/size.ts";
 import type { CctlCommand, CctlContext } from "../../cli/context.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
-import { isUnknownBodyField } from "../../client/too-old.ts";
 import { followOperation } from "../../shell/follow.ts";
 import { printIfText } from "../../shell/print-response.ts";
 import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
@@ -147,10 +146,6 @@ async function restoreVolume(context: CctlContext, args: ParsedArguments): Promi
     const planned = await sendWithPasswords(context, options.value, (passwords) =>
       client.post("/v1/volume-restore?dryRun=true", { ...body, ...toPreferField(prefer.value), passwords }),
     );
-    if (!planned.ok && isUnknownBodyField(planned.error, "ignoreMounts"))
-      return fail("too-old", `the release of ${client.name} does not support --stop-pods`, {
-        hint: "upgrade it with `cctl upgrade`, or stop the pods yourself and leave out the flag",
-      });
     if (!planned.ok) return planned;
     const [item] = planned.value.json.items;
     if (item === undefined) return fail("protocol", `${client.label} sent an empty plan`);

@@ -1,13 +1,11 @@
 /** Implements `cctl access kubeconfig list` and `cctl access kubeconfig revoke`. */
-import type { KubeconfigGrantsAnswer } from "../../../api/kubeconfigs.ts";
 import { toKubeconfigEntry } from "../../../api/revoked-keys.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
-import { type ApiResponse, createNodeClient, type NodeClient } from "../../client/client.ts";
+import { createNodeClient, type NodeClient } from "../../client/client.ts";
 import { printResponse } from "../../shell/print-response.ts";
-import { explainTooOld } from "../../client/too-old.ts";
 import { formatGrantTable, REVOCATION_LIMIT_NOTE } from "../../output/kubeconfig-grants.ts";
 import { type Change, changeNode } from "../../shell/change.ts";
 import { saveKeyEntries, sendKeyEntries } from "./record-keys.ts";
@@ -31,19 +29,9 @@ export const kubeconfigGrantCommands: readonly CctlCommand[] = [
   },
 ];
 
-async function fetchGrants(client: NodeClient): Promise<Result<ApiResponse<KubeconfigGrantsAnswer>, AppError>> {
-  const listed = await client.get("/v1/kubeconfigs");
-  if (listed.ok) return listed;
-  return explainTooOld(
-    listed.error,
-    `${client.label} runs an older release without revocable kubeconfigs`,
-    "upgrade the node, or use a controller that is already upgraded",
-  );
-}
-
 async function list(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const client = await createNodeClient(context, args.positionals[0] ?? "");
-  const listed = client.ok ? await fetchGrants(client.value) : client;
+  const listed = client.ok ? await client.value.get("/v1/kubeconfigs") : client;
   if (!listed.ok) return listed;
   printResponse(context, listed.value, ({ grants }) =>
     grants.length === 0 ? "the cluster has no revocable kubeconfigs\n" : formatGrantTable(grants),
@@ -60,7 +48,7 @@ async function planRevocation(
   const user = args.flags.get("user");
   if ((id === undefined) === (user === undefined))
     return fail("usage", "access kubeconfig revoke takes either an ID or --user NAME");
-  const listed = await fetchGrants(client);
+  const listed = await client.get("/v1/kubeconfigs");
   if (!listed.ok) return listed;
   const chosen = listed.value.json.grants.filter(
     (grant) => grant.id === id || grant.user.toLowerCase() === user?.toLowerCase(),

@@ -2,7 +2,7 @@
  * Implements `cctl access ssh`. The keys are in `access.ssh` of a node's document, so changing them is an ordinary
  * apply. A revocation is also recorded, so that no later document brings the key back.
  */
-import type { ApplyAnswer, ApplyBody, ErrorBody } from "../../../api/wire.ts";
+import type { ApplyAnswer, ApplyBody } from "../../../api/wire.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { SSH_KEYS_FILE } from "../../../render/host-files.ts";
@@ -46,7 +46,6 @@ import {
   startNodeQueries,
   warnAboutSkippedNodes,
 } from "../../engine/load.ts";
-import { parseJson } from "../../../lib/core/json.ts";
 
 const fileFlag: FlagSpec = {
   name: "file",
@@ -173,13 +172,7 @@ async function planKeyChange(
   if (!text.ok) return text;
   const body = { document: text.value };
   const planned = await client.post("/v1/config?dryRun=true", body);
-  if (planned.ok) return ok({ ...found, apply: { body, etag, plan: planned.value.json } });
-  const refusal = parseJson(planned.error.refusal ?? "") as Partial<ErrorBody> | undefined;
-  return refusal?.problems?.some(({ path }) => path === "access") === true
-    ? fail("too-old", `${client.label} runs an older release that does not support SSH access`, {
-        hint: "upgrade the node first",
-      })
-    : planned;
+  return planned.ok ? ok({ ...found, apply: { body, etag, plan: planned.value.json } }) : planned;
 }
 
 const LOCAL_COPY_REMINDERS = {

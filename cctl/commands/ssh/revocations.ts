@@ -5,7 +5,6 @@ import type { AppError } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import type { NodeClient } from "../../client/client.ts";
-import { isUnknownRoute } from "../../client/too-old.ts";
 import { findManagedNodes } from "../../store/managed-nodes.ts";
 import { listCurrentPinnedNodes } from "../../store/pins.ts";
 import type { CertificateLedgerEntry } from "../../store/revocation-model.ts";
@@ -21,8 +20,8 @@ export async function fetchNodeRevocations(client: NodeClient): Promise<Result<N
   if (!status.ok) return status;
   const { cluster = "", hostname } = status.value.json;
   const listed = await client.get("/v1/ca/revoked");
-  if (!listed.ok && !isUnknownRoute(listed.error)) return listed;
-  const revocations = listSshRevocations(listed.ok ? listed.value.json.revoked : [], formatSshScope(cluster, hostname));
+  if (!listed.ok) return listed;
+  const revocations = listSshRevocations(listed.value.json.revoked, formatSshScope(cluster, hostname));
   return ok({ cluster, hostname, revocations });
 }
 

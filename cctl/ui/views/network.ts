@@ -8,7 +8,6 @@ import type { NodeAnswer } from "../../../api/wire.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { formatSize } from "../../../lib/core/size.ts";
-import { isUnknownRoute } from "../../client/too-old.ts";
 import { isWireguardPeerIdle } from "../../output/status.ts";
 import type { StyledLine, PageSection } from "../model.ts";
 import { uiStyledLine } from "./lines.ts";
@@ -16,12 +15,7 @@ import type { CachedNodeStatus } from "./snapshot.ts";
 import { selectStatusRows, tableSection } from "./sections.ts";
 
 export function buildInterfaceSections(network: Result<NetworkAnswer, AppError>): readonly PageSection[] {
-  if (!network.ok) {
-    const note = isUnknownRoute(network.error)
-      ? uiStyledLine("Upgrade this node to see its interfaces.", "quiet")
-      : uiStyledLine(network.error.message, "bad");
-    return [{ title: "Interfaces", note }];
-  }
+  if (!network.ok) return [{ title: "Interfaces", note: uiStyledLine(network.error.message, "bad") }];
   const { interfaces, checks = [] } = network.value;
   return [
     tableSection(

@@ -6,6 +6,7 @@ import { cachedNode, healthyNode } from "../../../test/support/ui-status.ts";
 import type { StyledLine } from "../model.ts";
 import type { CachedNodeStatus, NodePollResult, ObservedOperation } from "./snapshot.ts";
 import { buildUiOverview } from "./overview.ts";
+import { toFailedCheck } from "../../../api/checks/report.ts";
 
 function watching(more: Partial<Operation>, confirmation?: ObservedOperation["confirmation"]): Partial<NodePollResult> {
   const requester = { kind: "local" } as const;
@@ -22,24 +23,29 @@ const faultsOf = (lastPoll: Partial<NodePollResult>) =>
 
 test("shows each fault once, with the node's own hint and name, or else a default next step", () => {
   const checks = [
-    { name: "volume a", ok: false, message: "locked; unlock it with `cctl luks unlock NODE a`" },
-    // Older nodes word the same hint differently.
-    { name: "volume b", ok: false, message: "locked; `cctl luks unlock NODE b` opens it" },
-    { name: "mount /a", ok: false, message: "not mounted" },
-    { name: "new kind", ok: false, message: "red\u001b[31m" },
+    toFailedCheck({
+      code: "volume-locked",
+      subject: "a",
+      cause: "locked",
+      fix: "unlock it with `cctl luks unlock NODE a`",
+    }),
+    toFailedCheck({ code: "not-mounted", subject: "/a", cause: "not mounted" }),
+    { name: "new kind", code: "new-kind", ok: false, message: "red\u001b[31m" },
   ];
   const health = { ...healthyNode.health, verdict: "degraded", checks } as const;
   const config = { state: "drifted", reasons: ["/a is not mounted"] } as const;
   expect(faultsOf({ status: ok({ ...healthyNode, health, config }) })).toEqual([
     ["volume a", "locked", "unlock it with cctl luks unlock n1 a"],
-    ["volume b", "locked", "cctl luks unlock n1 b opens it"],
     ["mount /a", "not mounted", expect.stringContaining("cctl reboot n1")],
     ["new kind", "red\\x1b[31m", expect.stringContaining("cctl logs n1")],
   ]);
 });
 
 test("the hint for a stopped k0s names the unit to restart", () => {
-  const health = { ...healthyNode.health, checks: [{ name: "k0s", ok: false, message: "not active" }] };
+  const health = {
+    ...healthyNode.health,
+    checks: [toFailedCheck({ code: "k0s-stopped", subject: "k0sworker", cause: "not active" })],
+  };
   const kubernetes = { version: "v1", service: "k0sworker.service", active: false };
   expect(faultsOf({ status: ok({ ...healthyNode, health, kubernetes }) })?.[0]?.[2]).toEndWith(
     "cctl restart n1 k0sworker",

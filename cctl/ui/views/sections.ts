@@ -47,7 +47,7 @@ export const buildStatusTabSections = (node: NodeAnswer, name: string): readonly
 
 export function buildStorageTabSections(node: NodeAnswer): readonly PageSection[] {
   const rows = node.storage.arrays.flatMap((array) => {
-    const { name, level, state, members = [], progressPercent } = array;
+    const { name, level, state, members, progressPercent } = array;
     const progress = progressPercent === undefined ? "" : `, ${progressPercent.toFixed(0)} %`;
     const arrayCells = [
       uiStyledLine(name, "strong"),

@@ -24,6 +24,8 @@ const schema = z.object({
   details: z.array(z.string()).readonly().optional(),
   /** The failure as lines of text: first the error chain, then details and hints. */
   error: z.array(z.string()).optional(),
+  /** The code of the failure's innermost cause. */
+  errorCode: z.string().optional(),
   /** The conflicts at which the first boot has failed. */
   conflicts: z.custom<readonly RestoreConflict[]>(Array.isArray).optional(),
   warnings: z.array(z.string()).optional(),

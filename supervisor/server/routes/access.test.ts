@@ -136,18 +136,6 @@ describe("POST /v1/join-token", () => {
     expect(parseJoinToken(String(json["token"]))?.restoredAtMs).toBe(7);
   });
 
-  test.each([
-    ["controller", "encrypted Secrets, which this release cannot read. No setting helps: boot from a current image"],
-    ["worker", "/var/lib/kubelet"],
-  ])("with encrypted Secrets, an older %s reads the kubelet directory %j", async (role, forOlderRelease) => {
-    const blocks = "cluster: { kubeletDirectory: /var/lib/kubelet }\nkubernetes: { encryptSecrets: true }\n";
-    const { api } = await createNode(`role: controller\n${blocks}`);
-    const token = String((await api.call("POST", "/v1/join-token", { json: { role } })).json["token"]);
-    const { extensions } = parse(gunzipSync(Buffer.from(token, "base64")).toString());
-    expect(extensions[0].extension.kubeletDirectory).toBe(forOlderRelease);
-    expect(parseJoinToken(token)?.kubeletDirectory).toBe("/var/lib/kubelet");
-  });
-
   test("with HA, returns a valid token that points to the virtual IP instead of this controller", async () => {
     const ha = "ha: {enabled: true, virtualIP: 192.0.2.100/24, authPass: x}\n";
     const { api, k0s } = await createNode(`role: controller\ncluster: {endpoint: 192.0.2.100}\n${ha}`);

@@ -31,7 +31,6 @@ import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 import { readLastRestoreTimeMs } from "../../../state/restored.ts";
-import { mayHoldEncryptedSecrets } from "../../../k0s/secret-encryption/marker.ts";
 
 const MAX_TOKEN_LIFETIME_MS = 24 * 3_600_000;
 const MIN_TOKEN_LIFETIME_MS = 60_000;
@@ -116,7 +115,7 @@ export async function readEmergencyKubeconfig(
   const sanCheck = pem === undefined ? undefined : checkCertificateCoversHost(pem, urlHostWithoutBrackets(server));
   const clusterName = node.value.document.cluster.name;
   const answer = {
-    kubeconfig: withSiteNames(rewritten.value.kubeconfig.reveal(), clusterName, { usesAliases: true }),
+    kubeconfig: withSiteNames(rewritten.value.kubeconfig.reveal(), clusterName),
     server: formatApiServerUrl(server),
     warnings: sanCheck?.isNamed === false ? [missingSanWarning(urlHostWithoutBrackets(server), sanCheck.names)] : [],
   };
@@ -178,7 +177,6 @@ async function handleCreateJoinToken({
     inherited: services.state.baseline.inherited(),
     revoked: services.state.claim.revoked(),
     restoredAtMs: readLastRestoreTimeMs(services.state.meta),
-    needsSecretKey: body.role === "controller" && (await mayHoldEncryptedSecrets(host.files, document)),
   };
   const created = plain.ok ? addClusterSettingsToToken(plain.value, settings) : plain;
   // With HA, k0s puts this controller's address in the token, but the controller may be gone when the token is used.

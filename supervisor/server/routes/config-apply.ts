@@ -9,11 +9,10 @@ import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { mergeClusterWideBlocks } from "../../../config/edit/with-blocks.ts";
 import { type Finding, hasErrors } from "../../../lib/core/finding.ts";
 import { MAX_SECRET_BYTES } from "../../../config/secrets/secret-files.ts";
-import { err, type Result } from "../../../lib/core/result.ts";
+import { err, type Result, ok } from "../../../lib/core/result.ts";
 import type { ApplyAnswer } from "../../../api/wire.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
-import { toStorableText } from "../storable-text.ts";
 import { describeFirstBootConsequence, explainMissingInstall, previewFirstBoot } from "../first-boot-plan.ts";
 import { matchesIfNoneMatch, parseEntityTags } from "../etag.ts";
 import { jsonResponse, problem, ErrorResponse, refusalToResponse, formatErrorForResponse } from "../problem.ts";
@@ -239,7 +238,7 @@ function resolveDocumentText({ services, body }: RouteContext<ApplyConfigRequest
   if ((document === undefined) === (blocks === undefined)) {
     return err(problem(400, "the request must contain exactly one of document and blocks", { reason: "invalid-body" }));
   }
-  if (blocks === undefined) return toStorableText(services.config.parse, document ?? "");
+  if (blocks === undefined) return ok(document ?? "");
   const currentText = services.state.baseline.get()?.document.text;
   if (currentText === undefined) {
     return err(

@@ -2,7 +2,7 @@
  * Tests which controllers fence themselves after a restore and which must not. In-memory machines on one network
  * contact each other through their real routes.
  */
-import { asChecks } from "../../../test/support/health-checks.ts";
+import { asChecksWithFixes } from "../../../test/support/health-checks.ts";
 import { describe, expect, test } from "bun:test";
 import { fail } from "../../../lib/core/app-error.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
@@ -125,7 +125,7 @@ describe("a stale controller", () => {
       `exec ip address flush to ${VIP}`,
       "systemd.restart corium-pods.service",
     ]);
-    expect(asChecks(stale.watch.healthProblems())[0]?.message).toMatch(
+    expect(asChecksWithFixes(stale.watch.healthProblems())[0]?.message).toMatch(
       /restored on c4 .*`cctl reset NODE --destroy-cluster`.*`cctl unfence NODE`/,
     );
     expect(stale.state.events.last().map(({ kind }) => kind)).toEqual(["stood-down"]);
@@ -151,7 +151,11 @@ describe("a stale controller", () => {
     expect([await overrule("operator"), stale.isHeld(), await overrule("admin")]).toEqual([403, true, 202]);
     await stale.boot();
     for (const each of [restored, stale]) await each.watch.round();
-    expect([stale.isHeld(), restored.isHeld(), asChecks(stale.watch.healthProblems())]).toEqual([false, false, []]);
+    expect([stale.isHeld(), restored.isHeld(), asChecksWithFixes(stale.watch.healthProblems())]).toEqual([
+      false,
+      false,
+      [],
+    ]);
     expect(stale.host.unitTable.get(UNIT)?.activeState).toBe("active");
   });
 

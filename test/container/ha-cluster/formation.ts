@@ -100,7 +100,7 @@ export async function expectThirdControllerJoins(fleet: HaFleet): Promise<void> 
   };
   await whilePodsPing(fleet, "a third controller", async () => {
     await whileClientConnects(fleet, "a new peer", () =>
-      fleet.must("cluster", "peers", ...FIRST_CONTROLLERS, "--add", formatTestNetworkIp(13), "--yes"),
+      fleet.must("cluster", "vrrp-peers", ...FIRST_CONTROLLERS, "--add", formatTestNetworkIp(13), "--yes"),
     );
     await whileClientConnects(fleet, "the join", () => whileFreeingStuckMembers(fleet, join));
   });

@@ -120,7 +120,7 @@ export async function expectVrrpPasswordRotates(fleet: HaFleet): Promise<void> {
   const password = "r0tated!";
   const file = fleet.writeFile("vrrp.txt", `${password}\n`);
   const rotate = async (): Promise<void> => {
-    expect(await fleet.must("cluster", "password", ...FLEET_CONTROLLERS, "--file", file, "--yes")).not.toContain(
+    expect(await fleet.must("cluster", "vrrp-password", ...FLEET_CONTROLLERS, "--file", file, "--yes")).not.toContain(
       password,
     );
   };

@@ -5,8 +5,6 @@ import { chooseTestK0s } from "../../../sandbox/container/k0s.ts";
 import { runHostTool } from "./disk.ts";
 import { findEarlierReleaseImage, locateImageFiles, type TestImage } from "./image.ts";
 
-/** The first release with cluster files. An upgrade from it crosses the most changes. */
-export const EARLY_RELEASE = "8d5b85a8";
 export const LAST_RELEASE = "cb540977";
 const repository = join(import.meta.dir, "../../..");
 const getCheckout = (commit: string): string => join(repository, `out/released-${commit}`);
