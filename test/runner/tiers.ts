@@ -31,6 +31,7 @@ export const RELEASE_TEST_PATHS: readonly string[] = [
   ...RELEASE_VM_TESTS.map((name) => `test/qemu/${name}.vm.test.ts`),
   // These files first build other releases, which takes too long for the system tier.
   "test/container/released.container.test.ts",
+  "test/container/released-upgrade.container.test.ts",
   "test/container/rolling-upgrade.container.test.ts",
 ];
 
