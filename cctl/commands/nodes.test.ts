@@ -25,6 +25,8 @@ const statusOf = (hostname: string) => ({
   management: { claimedBy: "SHA256:abc" },
   storage: { arrays: [], mounts: [] },
   overlay: [],
+  macAddresses: [],
+  certificates: [],
   config: { state: "in-sync", reasons: [] },
 });
 

@@ -28,7 +28,10 @@ test.each([
 ])(
   "whether a finished node is skipped when an %s node has another image of %s staged",
   async (architecture, version, isSkipped) => {
-    const finished = { ...refusingNode("n1"), releases: { running: { version: "2.0.0", digest: "a" } } } as UpgradeNode;
+    const finished = {
+      ...refusingNode("n1"),
+      releases: { architecture: "amd64", running: { version: "2.0.0", digest: "a" } },
+    } as UpgradeNode;
     const initial = [{ architecture, target: { version, digest: "b" } } as UpgradeNode["releases"]];
     const source = { options: { way: "apply" } as UpgradeCommandOptions, selectBundle: undefined, initial };
     expect((await planUpgradeOnEachNode(context, [finished], source)).ok).toBe(isSkipped);

@@ -48,7 +48,9 @@ test("a controller whose k0s is down goes first, even if it was the leader", () 
 
 test("each step of an upgrade through several releases names the controllers that it stops", () => {
   const running = { version: "0.2.0", minFrom: "0.1.0", k0sVersion: "v1.36.3+k0s.2", architecture: "amd64" };
-  const nodes = ["c1", "w1"].map((name) => Object.assign(nodeNamed(name), { releases: { running } }));
+  const nodes = ["c1", "w1"].map((name) =>
+    Object.assign(nodeNamed(name), { releases: { architecture: "amd64", running } }),
+  );
   const listed = [
     { ...running, version: "0.3.0", digest: "3" },
     { ...running, version: "0.4.0", minFrom: "0.3.0", digest: "4" },

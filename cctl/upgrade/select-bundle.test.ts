@@ -42,7 +42,7 @@ async function dryRun(architecture: string | undefined, bundle: string) {
 test.each([
   ["arm64", "both-amd64.raucb", 2000],
   ["amd64", "both-amd64.raucb", 1000],
-  [undefined, "both-arm64.raucb", 1000],
+  ["amd64", "both-arm64.raucb", 1000],
 ])(
   "a node that reports %p is sent its own bundle when the command names %s",
   async (architecture, bundle, size) => {

@@ -5,6 +5,8 @@ import { formatPrometheusMetrics } from "./metrics.ts";
 const node: NodeAnswer = {
   hostname: "n1",
   machineID: "m",
+  macAddresses: [],
+  certificates: [],
   bootstrapped: true,
   phase: "in-service",
   os: { name: "Corium", kernel: "6.12", booted: { version: "1.2.3", slot: "A" } },
