@@ -11,7 +11,7 @@ const pathsOf = (files: typeof all) => files.map(({ path }) => path).toSorted();
 const read = (path: string) => readFileSync(join(repository, path), "utf8");
 
 test("the fast and system tiers cover the main job, and every file that needs no VM and no earlier release", () => {
-  const needsVmOrEarlierRelease = /(?:\.vm|\/(?:released|rolling-upgrade)\.container)\.test\.ts$/;
+  const needsVmOrEarlierRelease = /(?:\.vm|\/(?:released|released-upgrade|rolling-upgrade)\.container)\.test\.ts$/;
   const expected = all.filter(({ path }) => !needsVmOrEarlierRelease.test(path) || path === MAIN_JOB_TEST_PATH);
   const mixed = all.filter(({ isMixed }) => isMixed);
   expect(pathsOf([...selectTiers(all, ["fast"]), ...selectTiers(all, ["system"])])).toEqual(

@@ -36,7 +36,7 @@ afterEach(async () => {
   expect(open).toEqual([undefined, undefined, undefined]);
 });
 
-describe("cctl cluster names", () => {
+describe("cctl cluster sans", () => {
   test("updates each node's own document, the virtual IP holder last, and records an event", async () => {
     const result = await site.cctl("cluster sans n1 n2 n3 --add k8s.example.net --add 203.0.113.7", {
       answers: ["y"],
