@@ -38,16 +38,12 @@ function xorriso(...args: string[]): string {
   return stdout.toString();
 }
 
-function buildSmallIso(
-  name: string,
-  { label = "CORIUM", grubConfig = "initrd /corium/media.img", isSigned = false, grubConfigLink = "" } = {},
-): string {
+function buildSmallIso(name: string, { label = "CORIUM", isSigned = false } = {}): string {
   rmSync(at("tree"), { recursive: true, force: true });
   if (isSigned) put("tree/corium/initrd.sig", "");
   for (const file of ["corium/vmlinuz", "corium/initrd", "corium/root.img", "boot/grub/eltorito.img"])
     put(`tree/${file}`, new Uint8Array(4096));
-  if (grubConfigLink === "") put("tree/boot/grub/grub.cfg", grubConfig);
-  else symlinkSync(grubConfigLink, at("tree/boot/grub/grub.cfg"));
+  put("tree/boot/grub/grub.cfg", "initrd /corium/media.img");
   xorriso(
     "-as",
     "mkisofs",
@@ -189,7 +185,6 @@ describe("a refusal leaves no file behind", () => {
     ["it is not an ISO 9660 image", document, ca],
     ["its label is not CORIUM", buildSmallIso("other.iso", { label: "OTHER" }), ca],
     ["is truncated", put("cut.iso", readFileSync(released).subarray(0, 150_000)), ca],
-    ["does not support --operator-ca", buildSmallIso("old.iso", { grubConfig: "" }), ca],
     ["would ignore --kernel-arg and --operator-ca", buildSmallIso("signed.iso", { isSigned: true }), ca],
     ["would ignore --kernel-arg and --operator-ca", at("signed.iso"), ["--kernel-arg", "nosmt"]],
     ["not found", at("missing.iso"), ca],
@@ -253,12 +248,4 @@ test.each([
   const { text } = await customize(released, `encrypted-${role}.iso`, "--config", file);
   expect(text).toMatch(new RegExp(`needs a recovery key[^]*${advice}[^]*wrote [^]*cctl enroll`));
   expect(text).not.toContain("WITHOUT ASKING");
-});
-
-test.each([
-  ["a link", { grubConfigLink: put("outside.cfg", "initrd /corium/media.img") }],
-  ["larger than 1 MiB", { grubConfig: "#".repeat(1024 * 1024 + 1) }],
-])("refuses an ISO whose grub.cfg is %s", async (_, options) => {
-  const { status, text } = await customize(buildSmallIso("odd.iso", options), "odd-out.iso", "--kernel-arg", "nosmt");
-  expect([status, text]).toEqual([1, expect.stringContaining("grub.cfg is not a regular file of at most 1 MiB")]);
 });

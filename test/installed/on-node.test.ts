@@ -139,7 +139,7 @@ test("adds an SSH key and shows its fingerprint, and rotates to another CA", asy
   expect(await runOk("cctl access ssh list")).toContain("SHA256:eQAJl0BnZSKHKK54G1os1aN8h1EeAvNLDdaUGK5LUsE");
   await runOk("cctl --dir next pki init && cctl pki rotate-ca n1 --to next --yes");
   expect((await machine.type("cctl status n1")).status).toBe(4);
-  await runOk("cctl --dir next ca rotate n1 --to .corium --yes");
+  await runOk("cctl --dir next pki rotate-ca n1 --to .corium --yes");
 });
 
 test("uploads a bundle, prompts and follows the upgrade", async () => {
