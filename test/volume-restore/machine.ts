@@ -188,7 +188,7 @@ export async function createBlankMachine({ keepsRecords = false } = {}) {
         async call({ method, path, body, onLine }) {
           if ((killAt -= 1) === 0) kill();
           if (stop.signal.aborted) return new Promise(() => undefined);
-          if (path === "/v1/node") return ok({ status: 200, headers: new Map(), body: "{}" });
+          if (path === "/v1/node") return ok({ status: 200, headers: new Map(), body: '{"macAddresses":[]}' });
           // No pods run here, so the workload counts as running at once.
           const restored = state.baseline.get() && readRestoreRecord(state.meta);
           if (restored?.workload)
