@@ -12,7 +12,6 @@ import { beginOperation } from "../../../state/runner.ts";
 import { createCurrentDocumentReader } from "../../../supervisor/node/document/current-document.ts";
 import { tryReadBootFacts } from "../../../supervisor/node/machine.ts";
 import { waitForKubernetesHealthGate } from "../../../supervisor/upgrade/gates.ts";
-import type { RecordedKubernetesHealth } from "../../../supervisor/upgrade/regressions.ts";
 import { readPreStartHealth, captureKubernetesHealth } from "../../../supervisor/upgrade/inspect.ts";
 import type { TrialBootRecord } from "../../../supervisor/upgrade/records.ts";
 import { unwrap } from "../../support/unwrap.ts";
@@ -27,7 +26,6 @@ const ports = { host, state, boot };
 const [command, settleSeconds, steadySeconds] = process.argv.slice(2);
 
 if (command === "record") {
-  // The gate takes the upgrade's start time from the operation.
   const run = beginOperation({ host, state, version: "test" }, "upgrade", { kind: "local" });
   if (!run.ok) throw new Error("another operation is running");
   const before = {
@@ -40,13 +38,8 @@ if (command === "record") {
 } else {
   const { operation, before } = JSON.parse(readFileSync(RECORD, "utf8")) as TrialBootRecord;
   const settleMs = host.clock.monotonicMs() + Number(settleSeconds) * 1000;
-  const check = async (cluster: RecordedKubernetesHealth): Promise<string> => {
-    const trial = { operation, settleMs, before: { ...before, cluster } };
-    const context = { ports, trial, run: { report: (message?: string) => void process.stderr.write(`${message}\n`) } };
-    const passed = await waitForKubernetesHealthGate(context, document, Number(steadySeconds) * 1000);
-    return passed.ok ? "passed" : passed.error.message;
-  };
-  const { pods: _pods, isKubeletReporting: _isReporting, ...olderFields } = before.cluster;
-  const [current, older] = await Promise.all([check(before.cluster), check(olderFields)]);
-  process.stdout.write(JSON.stringify({ current, older }));
+  const trial = { operation, settleMs, before };
+  const context = { ports, trial, run: { report: (message?: string) => void process.stderr.write(`${message}\n`) } };
+  const passed = await waitForKubernetesHealthGate(context, document, Number(steadySeconds) * 1000);
+  process.stdout.write(JSON.stringify(passed.ok ? "passed" : passed.error.message));
 }

@@ -1,7 +1,4 @@
-/**
- * Test cases for the upgrade's health gate B across real reboots. Each boot is checked against the pre-upgrade record of
- * this release and against that of an older release, which lists only waiting pods.
- */
+/** Test cases for the upgrade's health gate B across real reboots. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import type { RecordedKubernetesHealth } from "../../../supervisor/upgrade/regressions.ts";
@@ -19,8 +16,6 @@ async function runGate(node: ContainerNode, ...args: readonly (string | number)[
   const bun = "BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file";
   return JSON.parse(await node.shell.must(`${bun} /var/gate/gate.main.js ${args.join(" ")}`, FIRST_BOOT_TIMEOUT_MS));
 }
-
-const forBothRecords = (outcome: unknown) => ({ current: outcome, older: outcome });
 
 const waitFor = (what: string, condition: () => Promise<boolean>) =>
   until(what, () => condition().catch(() => false), { limitMs: FIRST_BOOT_TIMEOUT_MS, everyMs: 500 });
@@ -73,7 +68,7 @@ export function registerGateCases(lab: ContainerLab, node: ContainerNode): void 
     const why = "the kubelet has not reported since this boot";
     const [outcome, status] = [await runGate(node, "check", 3, 0), await lab.operator.status("solo")];
     await node.shell.must(`rm ${KUBELET_DIRECTORY}`);
-    expect(outcome).toEqual(forBothRecords(expect.stringContaining(why)));
+    expect(outcome).toEqual(expect.stringContaining(why));
     expect(status?.kubernetes).toMatchObject({ nodeReady: false, nodeMessage: why });
   });
 
@@ -89,16 +84,14 @@ export function registerGateCases(lab: ContainerLab, node: ContainerNode): void 
       await waitUntilNodeIsReady(lab);
       const outcome = await runGate(node, "check", 30, 0);
       await node.shell.must(`rm ${BROKEN_NETWORK}`);
-      expect(outcome).toEqual(
-        forBothRecords(expect.stringMatching(/previously running pods are not running: .*default\/web-/)),
-      );
+      expect(outcome).toEqual(expect.stringMatching(/previously running pods are not running: .*default\/web-/));
     },
   );
 
   test("a good boot passes the gate, also with pods that were broken before", async () => {
     await recordOnce();
     await node.reboot();
-    expect(await runGate(node, "check", 400, 2)).toEqual(forBothRecords("passed"));
+    expect(await runGate(node, "check", 400, 2)).toEqual("passed");
   });
 
   testNeeding([NEEDS_REAL_PODS], "a good boot passes the gate while a CronJob runs every minute", async () => {
@@ -113,7 +106,7 @@ export function registerGateCases(lab: ContainerLab, node: ContainerNode): void 
     await apply(node, { apiVersion: "batch/v1", kind: "CronJob", metadata: { name: "report" }, spec });
     await runGate(node, "record");
     await node.reboot();
-    expect(await runGate(node, "check", 400, 70)).toEqual(forBothRecords("passed"));
+    expect(await runGate(node, "check", 400, 70)).toEqual("passed");
     expect(await node.kubectl(["get", "pods", "--field-selector=status.phase=Succeeded"])).toContain("report-");
   });
 }
