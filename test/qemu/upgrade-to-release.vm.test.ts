@@ -42,6 +42,7 @@ afterAll(async () => {
 const step = createTestSequence(UPGRADE_TIMEOUT_MS);
 const cctl = (...args: readonly string[]): Promise<string> => operator.must(args, UPGRADE_TIMEOUT_MS);
 let before: object;
+let document: string;
 
 function requestShopObject(method: string): Promise<Response> {
   const { clusters, users } = parse(readFileSync(join(operator.directory, "kubeconfig"), "utf8"));
@@ -78,6 +79,8 @@ async function expectBackupAdded(): Promise<void> {
 
 step("the last release runs a node, and keeps a backup on it", async () => {
   await start(`backup: { enabled: true, schedule: yearly, recipients: [${(await cctl("backup", "key")).trim()}] }\n`);
+  // The API masks the overlay's key, and only the last release has a shell here.
+  document = await node.shell.must("cat /etc/corium/config.yaml");
   node.file("kubeconfig", await cctl("kubeconfig", "node1"));
   await expectBackupAdded();
   await cctl("backup", "node1", "--file", "old.tar.age");
@@ -96,7 +99,7 @@ step("the node, its data, its backups, its kubeconfig and the cctl store all wor
 });
 
 step("the node rolls back after an ordinary apply, and the last release continues its backups", async () => {
-  const changed = (await cctl("status", "node1", "--document")).replace("swappiness: 7", "swappiness: 8");
+  const changed = document.replace("swappiness: 7", "swappiness: 8");
   await cctl("apply", "node1", "--file", node.file("changed.yaml", changed), "--yes");
   const backups = await listBackups();
   await cctl("rollback", "node1", "--yes");
