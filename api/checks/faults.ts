@@ -61,8 +61,9 @@ export const DRIFT_FIX =
 /** Returns true if a failed check reports the same fault, as one does for a failed array or mount. */
 export const isReportedByCheck = ({ code, path }: ConfigReason, checks: readonly HealthCheck[]): boolean =>
   checks.some((check) => {
+    if (check.ok) return false;
     const { kind, subject } = readFailedCheck(check);
-    return !check.ok && kind.driftCode === code && (path === undefined || path === subject);
+    return kind.driftCode === code && (path === undefined || path === subject);
   });
 
 /** Returns the drift reasons that no failed check reports. A node of 0.2.2 does not tell, so they are counted. */

@@ -11,15 +11,11 @@ export async function sendFirstDocument(
   plan: ApplyAnswer | undefined,
   headers: Readonly<Record<string, string>> = {},
 ): Promise<Result<ApiResponse<ApplyAnswer>, AppError>> {
-  const confirmation = plan?.firstBoot?.confirmation;
   // Only a node in service puts an ETag in its plan.
-  if (plan !== undefined && plan.etag === undefined)
-    return client.post("/v1/config", { ...body, ...(confirmation !== undefined && { confirmation }) }, headers);
-  return fail(
-    "changed-in-between",
-    `${client.label} has changed since the plan was made, so its document was not sent`,
-    {
-      hint: "run the same command again to see a new plan",
-    },
-  );
+  if (plan === undefined || plan.etag !== undefined) {
+    const message = `${client.label} has changed since the plan was made, so its document was not sent`;
+    return fail("changed-in-between", message, { hint: "run the same command again to see a new plan" });
+  }
+  const confirmation = plan.firstBoot?.confirmation;
+  return client.post("/v1/config", { ...body, ...(confirmation !== undefined && { confirmation }) }, headers);
 }

@@ -16,7 +16,6 @@ export interface PodContainerStatus {
   readonly image: string;
   readonly isRunning: boolean;
   readonly isReady: boolean;
-  readonly restarts: number;
   /** The reason why the container is waiting, such as `CrashLoopBackOff`. Absent if it is not waiting. */
   readonly waitingReason?: string;
   /** The container's current and previous runs, if they exist. */
@@ -57,7 +56,6 @@ const containerState = z
 const containerStatus = z.object({
   image: z.string().default(""),
   ready: z.boolean().default(false),
-  restartCount: z.number().default(0),
   state: containerState,
   lastState: containerState,
 });
@@ -143,13 +141,7 @@ function ownerOf({ name, labels, ownerReferences }: z.infer<typeof podObject>["m
     : `${owner.kind}/${owner.name}`;
 }
 
-function toContainer({
-  image,
-  ready,
-  restartCount,
-  state,
-  lastState,
-}: z.infer<typeof containerStatus>): PodContainerStatus {
+function toContainer({ image, ready, state, lastState }: z.infer<typeof containerStatus>): PodContainerStatus {
   const runs = [state.running, state.terminated, lastState.terminated].flatMap((each): readonly PodContainerRun[] => {
     if (!each?.startedAt) return [];
     const startedAtMs = Date.parse(each.startedAt);
@@ -160,7 +152,6 @@ function toContainer({
     image,
     isRunning: state.running !== undefined,
     isReady: ready,
-    restarts: restartCount,
     ...(state.waiting && { waitingReason: state.waiting.reason }),
     runs,
   };

@@ -9,7 +9,7 @@ const CORIUM_BINARY = "/usr/bin/corium";
 /** VRRP advertisements come every second, or every three from a slow master, so a shorter capture could miss them. */
 const LISTEN_SECONDS = 4;
 
-interface AddressProbe {
+export interface AddressProbe {
   readonly device: string;
   readonly address: string;
   /** An address of this machine on that link. */

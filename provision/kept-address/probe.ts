@@ -1,6 +1,6 @@
 /** Probes the link and the new router for the conditions under which a node keeps its previous address. */
 import { ARP_PACKETS_PER_SECOND, withArpSlot } from "../../k0s/vip/arp-rate.ts";
-import { probeAddressOwners } from "../../k0s/vip/probe.ts";
+import { type AddressProbe, probeAddressOwners } from "../../k0s/vip/probe.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import { runCommand } from "../network/hooks.ts";
@@ -13,12 +13,14 @@ const PROBE_TABLE = "7443";
 /** A sweep of this many addresses takes eight seconds, in which the lease watch does nothing else. */
 const SWEEP_SIZE = 8 * ARP_PACKETS_PER_SECOND;
 
+type ProbeOptions = Pick<AddressProbe, "own" | "requests">;
+
 /** Returns the machines that respond to ARP for these addresses. */
 export async function probeNeighbours(
   host: Host,
   device: string,
   addresses: readonly string[],
-  options: { readonly own?: string; readonly requests?: number } = {},
+  options: ProbeOptions = {},
 ): Promise<readonly Neighbour[]> {
   // If the whole list queued for the ARP slots at once, every other probe of the daemon would wait for its end.
   const limit = createConcurrencyLimiter(ARP_PACKETS_PER_SECOND);
@@ -29,16 +31,16 @@ export async function probeNeighbours(
   return (await Promise.all(probes)).flat();
 }
 
-const isMember = ({ members }: LeaseRecord, { mac }: Neighbour): boolean => members.some((each) => each.mac === mac);
-
 /** Returns the recorded members that respond for one of these addresses. Only the MAC address identifies a member. */
 export async function probeMembers(
   host: Host,
-  record: LeaseRecord,
+  { members }: LeaseRecord,
   device: string,
   addresses: readonly string[],
+  options: ProbeOptions = {},
 ): Promise<readonly Neighbour[]> {
-  return (await probeNeighbours(host, device, addresses)).filter((each) => isMember(record, each));
+  const found = await probeNeighbours(host, device, addresses, options);
+  return found.filter(({ mac }) => members.some((member) => member.mac === mac));
 }
 
 export const countSweeps = ({ prefix }: LinkLease): number => Math.ceil(2 ** (32 - Math.max(prefix, 16)) / SWEEP_SIZE);
@@ -56,8 +58,7 @@ export async function sweepForMembers(
   const device = lease.link.name;
   const start = (round % countSweeps(lease)) * SWEEP_SIZE;
   const part = listSubnetByDistance(lease).slice(start, start + SWEEP_SIZE);
-  const neighbours = await probeNeighbours(host, device, part, { own: lease.address, requests: 1 });
-  const found = neighbours.filter((each) => isMember(record, each));
+  const found = await probeMembers(host, record, device, part, { own: lease.address, requests: 1 });
   // A member that responds at a second address, such as a virtual IP, may still have the one at which it is known.
   const known = (record.kept?.members ?? []).flatMap(({ mac, address }) =>
     isInSubnet(lease, address) &&
