@@ -66,7 +66,10 @@ export const isReportedByCheck = ({ code, path }: ConfigReason, checks: readonly
     return kind.driftCode === code && (path === undefined || path === subject);
   });
 
-/** Returns the drift reasons that no failed check reports. A node of 0.2.2 does not tell, so they are counted. */
+/**
+ * Returns the drift reasons that no failed check reports. A node of 0.2.2 does not send that list. Its reasons all count
+ * as reported if it has as many failed checks that report a drift as it has reasons.
+ */
 export function listOtherDriftReasons(node: NodeAnswer): readonly string[] {
   const { reasons, otherReasons } = node.config;
   if (otherReasons !== undefined) return otherReasons;

@@ -47,8 +47,8 @@ export interface VersionedResponse {
 }
 
 /**
- * Returns an error if the node's release is no longer supported, or is older than `own` and does not know part of the
- * request. A node refuses such a request as a whole.
+ * Returns an error if the node's release is no longer supported, or is older than `own` and does not know a route or a
+ * field of the request. A node executes no part of a request that has an unknown field.
  */
 export function findTooOldError(own: string, response: VersionedResponse): AppError | undefined {
   const { name, version, route, status, body } = response;

@@ -319,7 +319,7 @@ export function describeControllerMismatches(nodes: readonly NodeAnswer[]): read
   for (const node of nodes) {
     const { hostname, config } = node;
     if (config.clusterDigest === undefined) continue;
-    // A node that reports no ID is compared with a cluster of the same name and endpoint.
+    // A node that reports no cluster ID is grouped with the nodes that have the same cluster name and endpoint.
     const alike = nodes.filter(({ cluster, endpoint }) => cluster === node.cluster && endpoint === node.endpoint);
     const cluster = formatClusterLabel(node.cluster ?? "", [node, ...alike]);
     const digests = byCluster.get(cluster) ?? new Map<string, string[]>();

@@ -9,6 +9,6 @@ testRuleCases([
   ["an empty list of pools is valid", "role: single\nzfs: []\n"],
 ]);
 
-test("a stored document with a pool still parses", () => {
+test("a document with a ZFS pool still parses if a node has already stored it", () => {
   expect(parseDocument(WITH_POOL, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document?.role).toBe("single");
 });

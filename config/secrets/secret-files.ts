@@ -62,7 +62,7 @@ export const maxSecretFileBytes = (name: string): number =>
 /** Returns the name and text of a file in `secrets/` on boot media, where a chart file may keep its own name. */
 export function encodeMediaSecretFile(name: string, bytes: Uint8Array): readonly [name: string, text: string] {
   const isGzip = bytes[0] === 0x1f && bytes[1] === 0x8b;
-  // A file that is not text is not refused, because it may be the passphrase of an existing volume.
+  // Invalid bytes are replaced instead of refused, because an existing volume may have been encrypted with the result.
   return name.endsWith(".tgz") && isGzip ? encodeChartFile(bytes) : [name, decodeLossily(bytes)];
 }
 

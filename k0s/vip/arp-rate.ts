@@ -1,7 +1,7 @@
 /**
  * Limits the ARP packets that Corium sends. A switch with ARP inspection shuts a port that exceeds its limit, which is
- * 15 packets a second by default on Cisco's. keepalived sends five at once when it takes the virtual IP, and k0s writes
- * its configuration, so four a second remain for Corium if the sum is to stay below ten.
+ * 15 packets a second by default on Cisco switches. keepalived sends five at once when it takes the virtual IP, and Corium
+ * cannot change that, because k0s configures keepalived. Four a second from Corium keep the sum below ten.
  */
 import type { Host } from "../../lib/core/ports.ts";
 import { type ConcurrencyLimiter, createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
@@ -10,11 +10,11 @@ export const ARP_PACKETS_PER_SECOND = 4;
 
 interface ArpSlots {
   readonly limit: ConcurrencyLimiter;
-  /** The time from which each unused slot may send again, the earliest first. */
+  /** A slot is the right to send one packet a second. This lists when each idle slot may next send, in ascending order. */
   readonly readyAtMs: number[];
 }
 
-/** A host and the hosts that wrap it share their `systemd`, so it identifies the machine. */
+/** The key is `host.systemd`, because all `Host` objects of one machine share that object, even if one wraps another. */
 const slotsByMachine = new WeakMap<Host["systemd"], ArpSlots>();
 
 /**

@@ -13,8 +13,8 @@ import { readKubeletServer } from "./release.ts";
 import { type AddressedNode, findRecordedLink, hasAddress } from "./select.ts";
 
 /**
- * In this time the daemon searches about the hundred addresses nearest to its lease. If it finds a member later, k0s
- * starts at the lease and is restarted.
+ * How long k0s waits for the daemon's search for cluster members, which covers about 100 addresses in this time. After
+ * that, k0s starts with the DHCP address, and is restarted if a member is found later.
  */
 const DECISION_WAIT = { timeoutMs: 45_000, intervalMs: 1_000 };
 

@@ -66,7 +66,7 @@ test("a pass over a subnet sends one request to every other address", async () =
   expect([sent.length, new Set(sent.map(({ address }) => address)).size]).toEqual([253, 253]);
 });
 
-test("an announcement does not wait for the end of a sweep", async () => {
+test("a gratuitous ARP packet is sent without waiting for a running scan of the subnet", async () => {
   const { host, sent, run } = createLink();
   await run(sweepForMembers(host, RECORD, LEASE, 0), sendGratuitousArp(host, "eth0", LEASE.address));
   expect(sent.findIndex(({ address }) => address === LEASE.address)).toBe(4);

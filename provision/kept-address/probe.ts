@@ -10,7 +10,7 @@ import { type LinkLease, listSubnetByDistance } from "./select.ts";
 const MAX_PINGS = 16;
 /** The number is arbitrary. No rule leads to this routing table except during a probe. */
 const PROBE_TABLE = "7443";
-/** A sweep of this many addresses takes eight seconds, in which the lease watch does nothing else. */
+/** The number of addresses to scan in one round. A round takes eight seconds, and blocks the watch of the DHCP lease. */
 const SWEEP_SIZE = 8 * ARP_PACKETS_PER_SECOND;
 
 type ProbeOptions = Pick<AddressProbe, "own" | "requests">;

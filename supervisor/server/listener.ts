@@ -146,7 +146,7 @@ export function listenOnTls(options: TlsListenerOptions): Promise<ApiListener> {
     { ...tls, ...NO_RUNTIME_TIMEOUTS, maxHeaderSize: limits.headBytes },
     (incoming, outgoing) => {
       const connection = connections.get(incoming.socket);
-      // Every socket is registered before it gets a request. If one is not, it must not be served.
+      // The `secureConnection` handler adds each admitted socket to `connections`. Any other socket must not be served.
       if (connection === undefined) {
         outgoing.destroy();
         return;

@@ -44,7 +44,10 @@ export interface NodeKubernetesSnapshot extends KubernetesHealth {
 
 /** The health of Kubernetes on this node before the reboot, as stored in the trial record. */
 export interface RecordedKubernetesHealth extends KubernetesHealth {
-  /** Describes the pods with a waiting container; absent if pods could not be listed. Without it, 0.2.2 checks no pod in a rollback. */
+  /**
+   * Describes the pods that have a waiting container. Absent if the pods could not be listed. Keep writing this field:
+   * when a node rolls back to 0.2.2, that release skips its check of the pods if the field is missing.
+   */
   readonly waitingPods?: readonly string[];
   readonly pods?: readonly PodExpectation[];
 }

@@ -27,7 +27,8 @@ export function dryRunTaints(
       sendTaintsRequest(client, taintsRequestOf(one), { isDryRun: true }),
     );
     if (planned.ok) return planned.value.changes.length === 0 ? one : { ...one, taints: planned.value.changes };
-    // A join must not depend on this. If the Node then differs, the worker reports that and the run fails.
+    // A failed dry run of the taints must not stop a worker from joining again.
+    // If the Node then differs, the worker reports that and the run fails.
     if (isRejoining) return one;
     return { ...one, problems: [problemFromError(planned.error)] };
   });

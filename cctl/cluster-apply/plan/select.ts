@@ -133,7 +133,7 @@ export const findMemberOfName = (
   members: readonly ClusterMember[],
 ): ClusterMember | undefined => members.find(({ name }) => name === machine.name.toLowerCase());
 
-/** A node of 0.2.2 reports no code, only the text. */
+/** Returns true if the first boot failed because the node name is in use. 0.2.2 sends no error code, so its text is matched. */
 const wasRefusedItsName = ({ status: { setup } }: InspectedMachine): boolean =>
   setup?.errorCode === undefined
     ? setup?.error?.some((line) => /(?<!whether )a node named \S+ already exists in the cluster/.test(line)) === true
